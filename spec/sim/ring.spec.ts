@@ -83,7 +83,8 @@ describe('a simulated ring', () => {
     await ring.startAll();
     expect(await ring.run(1, 'SET', 'early', 'x')).to.match(/^-CLUSTERDOWN the clock of this node/);
     const own = await keyOwnedBy(ring, ([first]) => first === 1, 'own');
-    // Another node runs it, by its own clock.
+    // Once it has handed over, another node runs it, by its own clock.
+    await ring.time.advance(100);
     expect(await ring.run(1, 'EVAL', 'return redis.call("INCR", KEYS[1])', 1, own)).to.equal(1);
     expect(await ring.run(2, 'SET', own, 'later')).to.equal('+OK');
     expect(await ring.run(1, 'GET', own)).to.equal('later');
@@ -108,7 +109,9 @@ describe('a simulated ring', () => {
       const ring = await new SimRing(32, { nodes, quorum: [3, 2, nodes - 1] }).found();
       ring.at(1).offsetMs = 30 * 86_400_000;
       const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
-      for (const key of keys) expect(await ring.run(1, 'SET', key, 'x', 'EX', 60)).to.equal('+OK');
+      // All at once: the next ping tells the node that its clock is wrong.
+      const answers = keys.map((key) => ring.connect(1).send('SET', key, 'x', 'EX', 60));
+      expect(new Set(await ring.time.run(Promise.all(answers)))).to.deep.equal(new Set(['+OK']));
       for (const key of keys) expect(await ring.run(0, 'TTL', key), key).to.be.within(59, 60);
       ring.at(1).offsetMs = 0;
       ring.crash(1, 'process');
