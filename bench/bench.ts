@@ -3,6 +3,7 @@
  *
  *   npm run bench                    one node, a ring, and redis-server where it is installed
  *   npm run bench -- --full          all workloads, sizes and paces
+ *   npm run bench -- --commands      collections, transactions and scripts
  *   npm run bench -- --sustained 10  one load for minutes, a line every 10 s
  *   npm run bench -- --clients       a cluster client of a ring against plain ones
  *
@@ -18,7 +19,7 @@ import { compareClients } from './clients.ts';
 import { compare, type Match } from './comparison.ts';
 import { Generator } from './generator.ts';
 import { Meter } from './meter.ts';
-import { reportComparison, reportTimelines } from './report.ts';
+import { reportCommands, reportComparison, reportTimelines } from './report.ts';
 import { sustain } from './sustained.ts';
 import {
   type Contender,
@@ -27,10 +28,11 @@ import {
   strangerOf,
   type Target,
 } from './targets.ts';
-import { type Case, casesFor, titleOf } from './workloads.ts';
+import { type Case, casesFor, commandCases, titleOf } from './workloads.ts';
 
 const { values } = parseOptions(import.meta.url, {
   full: { type: 'boolean', default: false },
+  commands: { type: 'boolean', default: false },
   clients: { type: 'boolean', default: false },
   report: { type: 'boolean', default: false },
   only: { type: 'string' },
@@ -46,6 +48,8 @@ const { values } = parseOptions(import.meta.url, {
 });
 /** Large values all over the keys: the most that can be put off. */
 const sustainedOnly = '^SET 1024 B (P=16|.*/s) node$';
+/** A ring for what is compared with its own SET and INCR. */
+const commandsOnly = ' (node|redis)$|^(SET|INCR|HSET|script of 30 INCR) P=\\d+ ring$';
 const defaultOver = 'redis';
 
 const nodes = above0('nodes', values.nodes);
@@ -81,13 +85,21 @@ interface Planned {
   readonly of: readonly Contender[];
 }
 
+function usualOnly(): string | undefined {
+  if (values.sustained !== undefined) return sustainedOnly;
+  return values.commands ? commandsOnly : undefined;
+}
+
 function planOf(all: readonly Contender[]): readonly Planned[] {
-  const only = values.only ?? (values.sustained === undefined ? undefined : sustainedOnly);
+  const only = values.only ?? usualOnly();
   const pattern = only === undefined ? undefined : new RegExp(only);
   const rates = values.rate?.split(',').map((rate) => above0('rate', rate));
   const isWanted = (item: Case, { name, isExtra = false }: Contender): boolean =>
     pattern?.test(`${titleOf(item)} ${name}`) ?? (values.full || !isExtra);
-  const plan = casesFor(values.full || pattern !== undefined, rates)
+  const cases = values.commands
+    ? commandCases
+    : casesFor(values.full || pattern !== undefined, rates);
+  const plan = cases
     .map((item) => ({ item, of: all.filter((contender) => isWanted(item, contender)) }))
     .filter(({ of }) => of.length > 0);
   if (plan.length === 0) throw new Error(`nothing matches ${only}`);
@@ -111,7 +123,7 @@ async function measure(generator: Generator, matches: readonly Match[]): Promise
     over: values.over ?? names.find((name) => name === defaultOver) ?? names[0] ?? '',
   };
   const findings = await compare(meter, matches, options);
-  if (values.report) reportComparison(findings, options);
+  if (values.report) (values.commands ? reportCommands : reportComparison)(findings, options);
 }
 
 async function printEventLoopDelay(target: Target): Promise<void> {

@@ -14,6 +14,8 @@ export interface Endpoint {
 
 /** What becomes of the replies of all connections. */
 export interface ReplySink {
+  /** So many replies answer one command. */
+  readonly repliesCount: number;
   replied(latencyMicros: number): void;
   /** An error reply; `replied` is told of it too. */
   failed(error: Error): void;
@@ -33,6 +35,7 @@ export class LoadConnection {
   readonly #sink: ReplySink;
   readonly #parser: RedisParser;
   #nowMicros = 0;
+  #repliesCount = 0;
   #waiter: Waiter | undefined;
   #failure: Error | undefined;
 
@@ -91,6 +94,8 @@ export class LoadConnection {
   }
 
   #reply(): void {
+    this.#repliesCount += 1;
+    if (this.#repliesCount % this.#sink.repliesCount !== 0) return;
     this.#sink.replied(this.#nowMicros - (this.#due.shift() ?? this.#nowMicros));
   }
 

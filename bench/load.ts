@@ -44,7 +44,9 @@ export async function runLoad(load: Load): Promise<LoadResult> {
   const latencies = new Histogram();
   let errorsCount = 0;
   let firstError = '';
+  const writer = new RequestWriter(load.traffic, Math.random);
   const sink = {
+    repliesCount: writer.repliesCount,
     replied: (latencyMicros: number) => latencies.record(latencyMicros),
     failed: ({ message }: Error) => {
       errorsCount += 1;
@@ -56,7 +58,6 @@ export async function runLoad(load: Load): Promise<LoadResult> {
       LoadConnection.open(itemAt(load.endpoints, index), sink),
     ),
   );
-  const writer = new RequestWriter(load.traffic, Math.random);
   const cpuBefore = process.cpuUsage();
   const beganMicros = nowMicros();
   await (load.pace.kind === 'closed'
@@ -86,8 +87,9 @@ async function runClosed(
   let left = commandsMax;
   const loop = async (connection: LoadConnection): Promise<void> => {
     for (let now = nowMicros(); now < endMicros && left > 0; now = nowMicros()) {
-      left -= pipeline;
-      connection.send(writer.next(pipeline), pipeline, now);
+      const count = Math.min(pipeline, left);
+      left -= count;
+      connection.send(writer.next(count), count, now);
       await connection.idle();
     }
   };

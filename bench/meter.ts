@@ -3,6 +3,7 @@ import type { Generator } from './generator.ts';
 import { Histogram } from './histogram.ts';
 import type { LoadResult, Pace } from './load.ts';
 import { calm, cpuMicros, residentBytes } from './processes.ts';
+import type { Request } from './request-writer.ts';
 import type { Target } from './targets.ts';
 import type { Case, Workload } from './workloads.ts';
 
@@ -39,11 +40,13 @@ const fillingSeconds = 3600;
 const warming: Workload = { name: 'warm up', reads: 0.5, keys: 'uniform' };
 const warmingPace: Pace = { kind: 'closed', pipeline: 1 };
 const warmingSeconds = 20;
+const warmingCommands = 50_000;
 
 export class Meter {
   readonly #generator: Generator;
   readonly #options: MeterOptions;
   readonly #records = new Map<Target, Records>();
+  readonly #warmed = new Set<string>();
 
   constructor(generator: Generator, options: MeterOptions) {
     this.#generator = generator;
@@ -57,10 +60,14 @@ export class Meter {
     seconds: number,
     isFollowed = false,
   ): Promise<Measurement> {
-    const records = await this.#filled(target, item.valueBytes);
+    const { write, stock, keys } = item.workload;
+    const records = await (write === undefined
+      ? this.#filled(target, item.valueBytes)
+      : this.#stocked(target, item));
     const before = cpuMicros(target.pids);
-    const result = await this.#run(target, item, records.count, seconds);
-    if (item.workload.keys === 'latest') {
+    const commandsMax = stock?.isUsedUp === true ? stock.count : undefined;
+    const result = await this.#run(target, item, records.count, seconds, commandsMax);
+    if (keys === 'latest' && write === undefined) {
       this.#records.set(target, { ...records, count: records.count + result.writesCount });
     }
     const resident = residentBytes(target.pids);
@@ -95,6 +102,25 @@ export class Meter {
     return records;
   }
 
+  /** For a workload with commands of its own, which run for a while before they first count. */
+  async #stocked(target: Target, item: Case): Promise<Records> {
+    const { name, first = [], stock } = item.workload;
+    const send = (write: readonly Request[], count: number): Promise<LoadResult> => {
+      const workload = { ...filling, write };
+      return this.#run(target, { ...item, workload, pace: fillingPace }, 0, fillingSeconds, count);
+    };
+    if (first.length > 0) await send(first, 1);
+    if (stock !== undefined) await send(stock.write, stock.count);
+    const warmed = `${target.name} ${name}`;
+    if (!this.#warmed.has(warmed)) {
+      this.#warmed.add(warmed);
+      await this.#run(target, item, 0, fillingSeconds, warmingCommands);
+      return this.#stocked(target, item);
+    }
+    await calm(target.pids);
+    return { count: 0, valueBytes: 0 };
+  }
+
   async #run(
     target: Target,
     { workload, valueBytes, pace }: Case,
@@ -105,7 +131,7 @@ export class Meter {
     const { keysCount, connectionsCount } = this.#options;
     const result = await this.#generator.run({
       endpoints: target.endpoints,
-      traffic: { ...workload, valueBytes, keysCount, recordsCount },
+      traffic: { keysCount, ...workload, valueBytes, recordsCount },
       connectionsCount,
       pace,
       seconds,

@@ -1,6 +1,6 @@
 /**
  * What was found, as markdown with line charts in `bench/results/`: one file for comparisons, one for
- * sustained loads, each replaced by the next of its kind.
+ * commands, one for sustained loads, each replaced by the next of its kind.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus } from 'node:os';
@@ -50,8 +50,15 @@ export function reportComparison(findings: readonly Finding[], options: Comparis
     const x = { label: paceLabels[first.item.pace.kind], isLog: true };
     return [{ title, x, panels: panelsOf(lines, true) }];
   });
-  const how = `Medians of ${options.rounds} rounds of ${options.seconds} s; x: over ${options.over}.`;
-  write('comparison', how, [header, ...rowsOf(findings, options)], charts);
+  write('comparison', howOf(options), [header, ...rowsOf(findings, options)], charts);
+}
+
+export function reportCommands(findings: readonly Finding[], options: ComparisonOptions): void {
+  write('commands', howOf(options), [header, ...rowsOf(findings, options)], []);
+}
+
+function howOf({ rounds, seconds, over }: ComparisonOptions): string {
+  return `Medians of ${rounds} rounds of ${seconds} s; x: over ${over}.`;
 }
 
 export function reportTimelines(timelines: readonly Timeline[]): void {

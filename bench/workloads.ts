@@ -1,9 +1,24 @@
 /** What is measured: workloads, sizes of values, and how the commands follow each other. */
+import { commandWorkloads } from './commands.ts';
 import type { Pace } from './load.ts';
-import type { Traffic } from './request-writer.ts';
+import type { Request, Traffic } from './request-writer.ts';
 
-export interface Workload extends Pick<Traffic, 'reads' | 'keys'> {
+export interface Workload extends Pick<Traffic, 'reads' | 'keys' | 'write'> {
   readonly name: string;
+  /** Left out: as `--keys` says. */
+  readonly keysCount?: number;
+  /** Sent once before each measurement. */
+  readonly first?: readonly Request[];
+  /** Written after that. */
+  readonly stock?: Stock;
+}
+
+export interface Stock {
+  /** Sent with each number from 0 to below `count`. */
+  readonly write: readonly Request[];
+  readonly count: number;
+  /** Each command takes one out, so a measurement ends with the last. */
+  readonly isUsedUp?: boolean;
 }
 
 export interface Case {
@@ -36,6 +51,8 @@ export function casesFor(isFull: boolean, perSecond?: readonly number[]): readon
   return paces === undefined ? quickCases : casesOf([set, get], [100], paces);
 }
 
+export const commandCases = casesOf(commandWorkloads, [0], [1, 16].map(closed));
+
 function casesOf(
   workloads: readonly Workload[],
   sizes: readonly number[],
@@ -54,9 +71,10 @@ function open(perSecond: number): Pace {
   return { kind: 'open', perSecond };
 }
 
-/** `YCSB A 100 B P=16`, `GET 1024 B 5000/s`. */
+/** `YCSB A 100 B P=16`, `GET 1024 B 5000/s`, `LPOP P=1`. */
 export function titleOf({ workload, valueBytes, pace }: Case): string {
-  return `${workload.name} ${valueBytes} B ${paceName(pace)}`;
+  const size = workload.write === undefined ? ` ${valueBytes} B` : '';
+  return `${workload.name}${size} ${paceName(pace)}`;
 }
 
 export function paceValue(pace: Pace): number {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { type Load, runLoad } from '../../bench/load.ts';
+import { keyNumber } from '../../bench/request-writer.ts';
 
 const traffic = {
   reads: 0,
@@ -54,6 +55,20 @@ describe('the load generator', () => {
       (digit) => `*3\r\n$3\r\nSET\r\n$16\r\nkey:00000000000${digit}\r\n$3\r\nxxx\r\n`,
     );
     expect(received()).to.equal(commands.join(''));
+  });
+
+  it('counts several requests as one command, and gives them one number', async () => {
+    const set = (name: string) => ['SET', `${name}:${keyNumber}`, 'xxx'];
+    const { load, received } = await serve((socket, count) =>
+      socket.write('+OK\r\n'.repeat(count)),
+    );
+    const write = [set('one'), set('two')];
+    const { commandsCount } = await runLoad({ ...load, traffic: { ...traffic, write } });
+    expect(commandsCount).to.equal(3);
+    const keys = received()
+      .replaceAll('00000000000', '')
+      .match(/\w+:\d/g);
+    expect(keys?.join(' ')).to.equal('one:0 two:0 one:1 two:1 one:2 two:2');
   });
 
   it('waits in a closed loop until all that was sent at once is answered', async () => {

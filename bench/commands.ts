@@ -1,0 +1,76 @@
+/** The workloads of `npm run bench -- --commands`: collections, transactions and scripts. */
+import { createHash } from 'node:crypto';
+import { keyNumber as n, type Request } from './request-writer.ts';
+import type { Workload } from './workloads.ts';
+
+const value = 'x'.repeat(20);
+const keysCount = 10_000;
+/** More than a node takes out in a measurement of two seconds; Redis ends sooner. */
+const queueLength = 400_000;
+
+/** As rate-limiter-flexible counts a request. */
+const limiter = `redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
+local consumed = redis.call('INCRBY', KEYS[1], ARGV[1])
+local ttl = redis.call('PTTL', KEYS[1])
+if ttl == -1 then
+  redis.call('EXPIRE', KEYS[1], ARGV[2])
+  ttl = 1000 * ARGV[2]
+end
+return {consumed, ttl}`;
+const thirtyCalls = `for call = 1, 29 do redis.call('INCR', KEYS[1]) end
+return redis.call('INCR', KEYS[1])`;
+
+/** Every measurement begins without the key `it`. */
+function workload(name: string, write: readonly Request[], more?: Partial<Workload>): Workload {
+  return { name, reads: 0, keys: 'uniform', keysCount, write, first: [['DEL', 'it']], ...more };
+}
+
+/** Writes elements that are there. */
+function existing(name: string, request: Request): Workload {
+  return workload(name, [request], { stock: { write: [request], count: keysCount } });
+}
+
+function adding(name: string, request: Request): Workload {
+  return workload(name, [request], { keys: 'latest' });
+}
+
+function reading(name: string, request: Request, fill: Request, count: number): Workload {
+  return workload(name, [request], { stock: { write: [fill], count } });
+}
+
+function taking(request: Request, fill: Request): Workload {
+  const stock = { write: [fill], count: queueLength, isUsedUp: true };
+  return workload(request[0] ?? '', [request], { stock });
+}
+
+function script(name: string, source: string, key: string, ...args: Request): Workload {
+  const sha1 = createHash('sha1').update(source).digest('hex');
+  const first = [['SCRIPT', 'LOAD', source]];
+  return workload(name, [['EVALSHA', sha1, '1', key, ...args]], { first });
+}
+
+const hset = ['HSET', 'it', `field:${n}`, value];
+const sadd = ['SADD', 'it', `member:${n}`];
+const zadd = ['ZADD', 'it', `1${n}`, `member:${n}`];
+const rpush = ['RPUSH', 'it', value];
+const sets = ['a', 'b', 'c'].map((name) => ['SET', `${name}:${n}`, value]);
+
+export const commandWorkloads: readonly Workload[] = [
+  workload('SET', sets.slice(0, 1)),
+  workload('INCR', [['INCR', `count:${n}`]]),
+  existing('HSET', hset),
+  adding('HSET new', hset),
+  existing('SADD', sadd),
+  adding('SADD new', sadd),
+  reading('HGETALL of 10', ['HGETALL', 'it'], hset, 10),
+  reading('HGETALL of 50', ['HGETALL', 'it'], hset, 50),
+  adding('LPUSH', ['LPUSH', 'it', value]),
+  adding('RPUSH', rpush),
+  taking(['LPOP', 'it'], rpush),
+  reading('LRANGE of 100', ['LRANGE', 'it', '0', '99'], rpush, 100),
+  existing('ZADD', zadd),
+  taking(['ZPOPMIN', 'it'], zadd),
+  script('rate limiter', limiter, `limit:${n}`, '1', '600'),
+  script('script of 30 INCR', thirtyCalls, `count:${n}`),
+  workload('MULTI of 3 SET', [['MULTI'], ...sets, ['EXEC']]),
+];
