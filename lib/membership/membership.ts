@@ -229,7 +229,7 @@ export class Membership {
     }
     if (addresses.trustAgain(peer)) this.#hearAgain(peer);
     this.nonces.note(peer, nonce);
-    topology.heard(peer, trackers);
+    topology.heard(peer, trackers, nonce);
     if (trackers.adopted > topology.newest.version) this.#lookAt(peer);
   }
 

@@ -46,6 +46,8 @@ export class Topology {
   readonly #store: Store;
   readonly #system: System;
   readonly #peers = new Map<PeerId, Trackers>();
+  /** Of the processes that have said these. */
+  readonly #nonces = new Map<PeerId, number>();
   readonly #listeners: (() => void)[] = [];
   /** The table in force. */
   #table: RingTable;
@@ -168,9 +170,15 @@ export class Topology {
     );
   }
 
-  /** Notes the progress of a peer. */
-  heard(peer: PeerId, trackers: Trackers): void {
+  /**
+   * Notes the progress of a peer. `nonce`: of its process, which never goes back to a layout. Its
+   * pings and its answers to pings take different links, so an earlier word may arrive later.
+   */
+  heard(peer: PeerId, trackers: Trackers, nonce = 0): void {
     const known = this.trackersOf(peer);
+    const isEarlier = trackers.reading < known.reading || trackers.oldest < known.oldest;
+    if (isEarlier && this.#nonces.get(peer) === nonce) return;
+    this.#nonces.set(peer, nonce);
     if (isSameProgress(known, trackers)) return;
     this.#peers.set(peer, trackers);
     this.#advance();

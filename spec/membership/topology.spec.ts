@@ -255,6 +255,18 @@ describe('the layouts of a node', () => {
     expect(topology.isDisputed(isThere)).to.equal(false);
   });
 
+  it('are not disputed again by a word that arrives late, but by a new process', async () => {
+    const topology = await begun(nextLayout(first, [{ kind: 'weight', id: b, weight: 2 }], n));
+    const earlier = { adopted: 2, complete: 2, reading: 2, oldest: 1 };
+    topology.heard(b, earlier, 7);
+    topology.heard(c, earlier, 8);
+    topology.heard(b, { ...earlier, oldest: 2 }, 7);
+    topology.heard(b, earlier, 7);
+    expect(topology.isDisputed((id) => id === b)).to.equal(false);
+    topology.heard(b, earlier, 9);
+    expect(topology.isDisputed((id) => id === b)).to.equal(true);
+  });
+
   it('are disputed by one that left with an earlier change, too', async () => {
     const second = nextLayout(first, [{ kind: 'leave', id: c }], n);
     const topology = await begun(second);
