@@ -232,13 +232,8 @@ export class RingUnits implements Units {
         const nowMs = clock.monotonicMs();
         const usedMs = Math.max(turnMs, (nowMs - beganMs) * turnShare);
         const endAtMs = nowMs + Math.min(usedMs, turnMsMax);
-        let count = 0;
-        for (const one of waiting) {
-          if (count > 0 && clock.monotonicMs() > endAtMs) break;
-          count += 1;
-          if (one.life.isOver.pending) one.run({ atMs, voids, loan });
-          else one.fail(late());
-        }
+        const basis = { atMs, voids, loan };
+        const count = this.#commits.inTurn(() => this.#runUntil(endAtMs, waiting, basis));
         voids.revert();
         return count;
       });
@@ -246,6 +241,19 @@ export class RingUnits implements Units {
     } finally {
       loan.giveBack();
     }
+  }
+
+  /** Runs the first of these units, at least one; answers how many. */
+  #runUntil(endAtMs: number, waiting: readonly Waiting[], basis: Basis): number {
+    const { clock } = this.#parts.system;
+    let count = 0;
+    for (const one of waiting) {
+      if (count > 0 && clock.monotonicMs() > endAtMs) break;
+      count += 1;
+      if (one.life.isOver.pending) one.run(basis);
+      else one.fail(late());
+    }
+    return count;
   }
 
   /**

@@ -59,6 +59,8 @@ export class UnitCommits {
   readonly #parcels: Pick<Parcels, 'pack'>;
   /** What was written to elements last, by the id of their key, while it is under way. */
   readonly #deliveries = new Map<string, Deferred<void>>();
+  /** The delivery that later units of this turn may join. */
+  #unsent: UnitDelivery | undefined;
 
   constructor(parts: CommitParts, parcels: Pick<Parcels, 'pack'>) {
     this.#parts = parts;
@@ -66,7 +68,23 @@ export class UnitCommits {
     this.#parcels = parcels;
   }
 
-  /** Call it in the turn of the decision. Settles once no reader is shown less than the client. */
+  /** Runs a turn in which units decide and commit; what they have written is sent by its end. */
+  inTurn<T>(turn: () => T): T {
+    try {
+      return turn();
+    } finally {
+      this.#send();
+    }
+  }
+
+  /** Call it before any other message about records, which must not overtake the units before. */
+  #send(): void {
+    const unsent = this.#unsent;
+    this.#unsent = undefined;
+    unsent?.start();
+  }
+
+  /** Call it inside `inTurn`. Settles once no reader is shown less than the client. */
   commit(outcome: Outcome, terms: CommitTerms): Later<void> {
     const { changed, drafts, flushes } = outcome;
     // In bytes of their own: what is stored now may take the place of the rows that were read.
@@ -88,6 +106,7 @@ export class UnitCommits {
   /** Goes ahead of what the unit has written since, to every member. */
   #flush(flushes: Outcome['flushes'], life: Life): readonly Later<void>[] {
     if (flushes.size === 0) return [];
+    this.#send();
     life.delivery = { uncertainty: uncertain(0, this.#parts.ring.active.length) };
     return [...new Set(flushes.values())].map((stamp) => {
       const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
@@ -117,6 +136,7 @@ export class UnitCommits {
     const { ring, replica, settings, undelivered } = this.#parts;
     const { draft, bytes } = read;
     const { place } = draft;
+    this.#send();
     const unit = undelivered.of(place);
     if (unit !== undefined) {
       const again = (): Later<unknown> => this.#spread(read);
@@ -147,13 +167,14 @@ export class UnitCommits {
     const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
     life.parcel = parcel?.sent;
     if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, life);
-    const plan = { loan, records, owners, w: wanted, parcel };
-    const delivery = new UnitDelivery(this.#parts, plan);
+    const plan = { loan, owners, w: wanted, parcel };
+    if (this.#unsent?.takes(plan, records) === false) this.#send();
+    const delivery = this.#unsent ?? new UnitDelivery(this.#parts, plan);
+    this.#unsent = delivery;
     life.delivery = delivery;
-    delivery.start();
+    delivery.add(records);
     this.#note(changed, delivery.outcome);
-    const stored = replica.drafts.commit(changed);
-    listenTo(stored, delivery);
+    listenTo(replica.drafts.commit(changed), delivery);
     return delivery.outcome;
   }
 
@@ -198,6 +219,7 @@ export class UnitCommits {
   #commitApart(changed: Outcome['changed'], w: number, life: Life): Later<void> {
     const { ring, replica } = this.#parts;
     const needs = { w, examine: false, ownShare: ring.self };
+    this.#send();
     const deliveries = changed.map(({ place, record }) =>
       Replication.start(this.#parts, place, record, needs),
     );

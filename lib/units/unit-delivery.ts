@@ -1,14 +1,18 @@
 /**
- * What a unit of work has written, on its way to the owners of its keys: one message to each, which
- * stores all of it or nothing. W counts nodes that hold the whole unit. An owner that is away or
+ * What units of work have written, on its way to the owners of their keys: one message to each,
+ * which stores all of it or nothing. W counts nodes that hold all of it. An owner that is away or
  * refuses gets the records as hints.
+ *
+ * Units that are decided in one turn share a delivery, and a record that several of them have
+ * written travels once.
  *
  * If the owners change meanwhile, a `Replication` for each record takes over, and knows which of
  * them have it already.
  */
 import type { RedisError } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
-import { decodeRecord } from '../causal/record-codec.ts';
+import { merge } from '../causal/record.ts';
+import { decodeRecord, encodeRecord } from '../causal/record-codec.ts';
 import { atDeadline, timeoutFor } from '../coordinator/common/deadlines.ts';
 import { isStale } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
@@ -18,6 +22,7 @@ import {
   Replication,
   type ReplicationParts,
 } from '../coordinator/writes/replication.ts';
+import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
 import { encodeCommitTaken, type NumberedTaken } from './parcel-messages.ts';
 import { unitKinds } from './peer-kinds.ts';
@@ -27,7 +32,6 @@ type DeliveryParts = ReplicationParts & Pick<Parts, 'deadline'>;
 
 export interface DeliveryPlan {
   readonly loan: number;
-  readonly records: readonly UnitRecord[];
   /** This node included. */
   readonly owners: readonly number[];
   /** If there are fewer owners, all of them are needed. */
@@ -36,7 +40,10 @@ export interface DeliveryPlan {
   readonly parcel?: NumberedTaken | undefined;
 }
 
-/** Told of this node's own commit, which is one of the W. */
+/** Units share a delivery up to so many bytes of keys and records. */
+const sharedBytesMax = 64 * 1024;
+
+/** Told of this node's own commit of each unit: with all of them it is one of the W. */
 export class UnitDelivery implements Waiter {
   /** Settles once W nodes hold the unit; fails with `-UNCERTAIN`, because something was sent. */
   readonly outcome = new Deferred<void>();
@@ -47,6 +54,14 @@ export class UnitDelivery implements Waiter {
   readonly #startedAtMs: number;
   /** Owners that have all of it. */
   readonly #holders: number[] = [];
+  /** By the id of their place, in the order of their last writes. */
+  readonly #records = new Map<string, UnitRecord>();
+  #bytes = 0;
+  #unitCount = 0;
+  /** Units whose commit at this node is not over, and one more until the start. */
+  #ownLeft = 1;
+  #hasOwnFailed = false;
+  /** Owners that may still answer. */
   #open = 1;
   /** What has taken over, record by record. */
   #apart: readonly Replication[] | undefined;
@@ -58,10 +73,31 @@ export class UnitDelivery implements Waiter {
     this.#startedAtMs = parts.system.clock.monotonicMs();
   }
 
+  /** Whether a unit with this plan and these records may be added. */
+  takes({ loan, owners, w, parcel }: DeliveryPlan, records: readonly UnitRecord[]): boolean {
+    const own = this.#plan;
+    const goesAlike = loan === own.loan && w === own.w && isSameSet(owners, own.owners);
+    const isPlain = parcel === undefined && own.parcel === undefined;
+    return goesAlike && isPlain && this.#bytes + bytesOf(records) <= sharedBytesMax;
+  }
+
+  /** Adds a unit, before the start. */
+  add(records: readonly UnitRecord[]): void {
+    this.#unitCount += 1;
+    this.#ownLeft += 1;
+    this.#bytes += bytesOf(records);
+    for (const record of records) {
+      const { id } = record.head.place;
+      const earlier = this.#records.get(id);
+      if (earlier !== undefined) this.#records.delete(id);
+      this.#records.set(id, earlier === undefined ? record : merged(earlier, record));
+    }
+  }
+
   start(): void {
     const { ring, transport } = this.#parts;
-    const { loan, records, owners, parcel } = this.#plan;
-    const commit = encodeCommit(loan, records);
+    const { loan, owners, parcel } = this.#plan;
+    const commit = encodeCommit(loan, this.#records.values());
     const kind = parcel === undefined ? unitKinds.commit : unitKinds.commitTaken;
     const body = parcel === undefined ? commit : encodeCommitTaken(parcel, commit);
     const deadline = atDeadline(this.#parts, body.length, () => this.#fail());
@@ -80,16 +116,25 @@ export class UnitDelivery implements Waiter {
         (error) => this.#refused(owner, error),
       );
     }
+    this.#ownEnded();
   }
 
   settle(): void {
-    if (this.#apart === undefined) this.#heldBy(this.#parts.ring.self);
-    else for (const replication of this.#apart) replication.settle();
+    this.#ownEnded();
   }
 
   fail(): void {
-    if (this.#apart === undefined) this.#missed();
-    else for (const replication of this.#apart) replication.fail();
+    this.#hasOwnFailed = true;
+    this.#ownEnded();
+  }
+
+  #ownEnded(): void {
+    this.#ownLeft -= 1;
+    if (this.#ownLeft > 0) return;
+    if (this.#apart !== undefined) {
+      for (const replication of this.#apart) replication[this.#hasOwnFailed ? 'fail' : 'settle']();
+    } else if (this.#hasOwnFailed) this.#missed();
+    else this.#heldBy(this.#parts.ring.self);
   }
 
   /** What is known so far, for a client that can't be told more. */
@@ -134,10 +179,10 @@ export class UnitDelivery implements Waiter {
   #goApart(): void {
     if (this.#apart !== undefined) return;
     const { self } = this.#parts.ring;
-    const { records, w } = this.#plan;
+    const { w } = this.#plan;
     const needs = { w, examine: false, ownShare: self };
     const sofar = { holders: [...this.#holders], startedAtMs: this.#startedAtMs };
-    const deliveries = records.map(({ head: { place }, record }) => {
+    const deliveries = [...this.#records.values()].map(({ head: { place }, record }) => {
       const kept = decodeRecord(record);
       return new Replication(this.#parts, place, kept, needs, sofar);
     });
@@ -154,7 +199,7 @@ export class UnitDelivery implements Waiter {
 
   #fail(): void {
     if (!this.outcome.pending) return;
-    this.#parts.counts.writesUncertain += 1;
+    this.#parts.counts.writesUncertain += this.#unitCount;
     this.outcome.fail(this.uncertainty);
   }
 
@@ -164,9 +209,20 @@ export class UnitDelivery implements Waiter {
     const keep = ({ head, record }: UnitRecord): Later<unknown> =>
       hints.keep(target, head.place, decodeRecord(record), 'courtesy');
     void behindDecision(() => {
-      for (const record of this.#plan.records) outcomeOf(() => keep(record), nothing, nothing);
+      for (const record of this.#records.values()) outcomeOf(() => keep(record), nothing, nothing);
     });
   }
+}
+
+function bytesOf(records: readonly UnitRecord[]): number {
+  let bytes = 0;
+  for (const { head, record } of records) bytes += head.place.storageKey.length + record.length;
+  return bytes;
+}
+
+/** What an owner would hold after both. */
+function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
+  return { head, record: encodeRecord(merge(decodeRecord(earlier.record), decodeRecord(record))) };
 }
 
 /** Refuses a unit that W nodes cannot hold, before anything is sent. */

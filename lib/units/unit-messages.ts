@@ -56,7 +56,7 @@ export interface UnitRecord {
   readonly record: Buffer;
 }
 
-export function encodeCommit(loan: number, records: readonly UnitRecord[]): Buffer {
+export function encodeCommit(loan: number, records: Iterable<UnitRecord>): Buffer {
   const writer = new ByteWriter(usualBytes).u48(loan);
   for (const { head, record } of records) addReplicate(writer, head, 0, record);
   return writer.done();

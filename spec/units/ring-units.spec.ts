@@ -10,7 +10,7 @@ import { Parcels } from '../../lib/units/parcels.ts';
 import { unitKinds } from '../../lib/units/peer-kinds.ts';
 import { RingUnits } from '../../lib/units/ring-units.ts';
 import type { Unit } from '../../lib/units/unit.ts';
-import { encodeLend } from '../../lib/units/unit-messages.ts';
+import { decodeCommit, encodeLend } from '../../lib/units/unit-messages.ts';
 import { UnitService, type UnitServicePorts } from '../../lib/units/unit-service.ts';
 import { join, type SmallNode, SmallWorld } from '../coordinator/small-world.ts';
 
@@ -192,6 +192,36 @@ describe('a unit of work in a ring', () => {
     expect(new Set(told).size).to.equal(10);
     expect(told).not.to.include('taken');
     expect(runs).to.be.at.most(2 * 10);
+    await world.end();
+  });
+
+  it('shares one message to each owner with those of its turn, unless they are large', async () => {
+    const world = await SmallWorld.of(1, 'abc');
+    const { place, decides } = placeOf(world);
+    serveAt(world);
+    const nodes = [...world.nodes.values()];
+    const units = unitsOf(nodes.find(decides) as SmallNode);
+    const { handlers, parts } = nodes.find((node) => !decides(node)) as SmallNode;
+    const store = handlers.get(unitKinds.commit);
+    const recordCounts: number[] = [];
+    handlers.set(unitKinds.commit, (request) => {
+      recordCounts.push(decodeCommit(request.body).records.length);
+      return store?.(request) ?? Buffer.alloc(0);
+    });
+    const appendAll = (texts: readonly string[]) => {
+      const told = texts.map((text) =>
+        units.run({ keys: [{ db: 0, key }], w: 3 }, ({ coordinator }) => {
+          void coordinator.update(0, key, { kind: 'append', bytes: Buffer.from(text) });
+        }),
+      );
+      return world.time.run(Promise.all(told));
+    };
+    await appendAll([...'0123456789']);
+    expect(recordCounts.splice(0), 'the first has a turn of its own').to.deep.equal([1, 1]);
+    const { siblings } = parts.replica.held(place, parts.replica.glance(place) as Buffer).record;
+    expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
+    await appendAll(['x'.repeat(40_000), 'y', 'z']);
+    expect(recordCounts).to.deep.equal([1, 1, 1]);
     await world.end();
   });
 
