@@ -6,7 +6,7 @@
  * options is a hot path.
  */
 import { assert } from '../base/assert.ts';
-import { copied, copyInto, u48Max, view } from '../base/bytes.ts';
+import { copied, copyInto, u48Max, viewOf } from '../base/bytes.ts';
 import { parseDouble } from '../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../base/errors.ts';
 import { fitsInt64, parseInt64 } from '../updates/integers.ts';
@@ -34,12 +34,13 @@ export function ownAll(args: readonly Buffer[]): Buffer[] {
   let bytes = 0;
   for (const argument of args) bytes += argument.length;
   const copy = Buffer.allocUnsafe(bytes);
+  const { buffer, byteOffset } = copy;
   let end = 0;
   return args.map((argument) => {
     const start = end;
     end += argument.length;
     copyInto(copy, start, argument);
-    return view(copy, start, end);
+    return viewOf(buffer, byteOffset + start, end - start);
   });
 }
 

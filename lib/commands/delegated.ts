@@ -37,6 +37,7 @@ import type { Ports } from './ports.ts';
 import { type QueuedCommand, Session, type Watched } from './session.ts';
 
 const usualBytes = 256;
+const execRequest = [Buffer.from('exec')];
 const signs = { mayStop: 1, isCounted: 2 } as const;
 
 export interface Batch {
@@ -68,14 +69,17 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   const rules = rulesForScripts(call, batch);
   // Older members would not know what that means.
   const isCounted = batch.isCounted === true && call.ports.members.allCan('script-lines');
-  const body = encodeBatch({ ...batch, db, r, w, isCounted, rules });
+  const { watched, commands, mayStop } = batch;
+  // Written out, because a spread here costs as much as the rest of this function.
+  const body = encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules });
+  const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
   const { longWaits } = call.ports;
   const sinceMs = longWaits.nowMs;
-  for (const args of batch.commands) keepSource(call, args);
+  for (const args of commands) keepSource(call, args);
   const first = after(call.ports.pubsub.settled(), () => call.ports.delegate(peer, body));
   const sent = orAnew(call, { body, sinceMs }, first, timesAnew);
   return after(sent, (answer) => {
-    longWaits.noteAll('quorum', sinceMs, () => keysIn(call, body).map(slotOf));
+    longWaits.noteAll('quorum', sinceMs, () => slots);
     return replyOf(call, answer, sinceMs);
   });
 }
@@ -118,8 +122,9 @@ function mayRepeat({ ownNames, ports }: Call, { body, sinceMs }: Sent, error: Re
 /** `error`: what it failed with. */
 function sendAnew(call: Call, body: Buffer, error: RedisError): Later<Buffer> {
   const { ports } = call;
-  const { db, watched } = decodeBatch(body);
-  const node = ports.units.nodeFor(db, [...watched.map(({ key }) => key), ...keysIn(call, body)]);
+  const { db, watched, commands } = decodeBatch(body);
+  const used = flatOf(commands, (args) => keysOf(call, args));
+  const node = ports.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
   if (node === 'several') throw error;
   if (node !== 'here') return ports.delegate(node.peer, body);
   return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
@@ -133,9 +138,8 @@ export function sessionOfPeer({ system }: Pick<Ports, 'system'>): Session {
   return session;
 }
 
-/** The arguments that were sent are borrowed, and gone by now. */
-function keysIn({ ownNames }: Call, body: Buffer): readonly Buffer[] {
-  return flatOf(decodeBatch(body).commands, (args) => ownNames.find(args)?.keysOf(args) ?? []);
+function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] {
+  return ownNames.find(args)?.keysOf(args) ?? [];
 }
 
 function replyOf({ ports, session }: Call, body: Buffer, askedAtMs: number): Reply {
@@ -170,7 +174,7 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   for (const watched of batch.watched) {
     session.watched.set(keyText(watched.db, watched.key), watched);
   }
-  const exec = ownNames.named('exec');
+  const exec = ownNames.find(execRequest);
   assert(exec !== undefined, 'the table has EXEC');
   return after(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.text === hasCeased) throw new RedisError(ceased);

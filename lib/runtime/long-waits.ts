@@ -111,10 +111,13 @@ function overlap(a: Span, b: Span): boolean {
 
 /** From the first to the last of the waits for this reason, as far as they lie in `time`. */
 function spanOf(reason: WaitReason, waits: readonly Wait[], time: Span): Span | undefined {
-  const found = waits.filter((wait) => wait.reason === reason && overlap(wait, time));
-  if (found.length === 0) return undefined;
-  return {
-    sinceMs: Math.max(time.sinceMs, Math.min(...found.map(({ sinceMs }) => sinceMs))),
-    untilMs: Math.min(time.untilMs, Math.max(...found.map(({ untilMs }) => untilMs))),
-  };
+  let sinceMs = Number.POSITIVE_INFINITY;
+  let untilMs = Number.NEGATIVE_INFINITY;
+  for (const wait of waits) {
+    if (wait.reason !== reason || !overlap(wait, time)) continue;
+    sinceMs = Math.min(sinceMs, wait.sinceMs);
+    untilMs = Math.max(untilMs, wait.untilMs);
+  }
+  if (sinceMs > untilMs) return undefined;
+  return { sinceMs: Math.max(time.sinceMs, sinceMs), untilMs: Math.min(time.untilMs, untilMs) };
 }

@@ -21,13 +21,22 @@ export function nodeForUnit(
   const { ring, locator } = parts;
   if (!ring.allCan('units')) return 'several';
   const places = keys.map((key) => locator.locate(db, key));
-  const [first, ...others] = new Set(places.map((place) => ownerRoutes(parts, place)[0]));
   const node =
-    others.length === 0 && first !== undefined
-      ? first
-      : ownerOfAll(parts, db, places, target ?? sharedBeginning(keys));
+    firstOwnerOfAll(parts, places) ??
+    ownerOfAll(parts, db, places, target ?? sharedBeginning(keys));
   if (node === undefined) return 'several';
   return node === ring.self ? 'here' : { peer: ring.idOf(node) };
+}
+
+/** The member that all these keys are decided at, if that is one. */
+function firstOwnerOfAll(parts: RouteParts, places: readonly Place[]): number | undefined {
+  let shared: number | undefined;
+  for (const place of places) {
+    const first = parts.ring.coordinatorOf(place.slot) ?? ownerRoutes(parts, place)[0];
+    if (first === undefined || (shared !== undefined && first !== shared)) return undefined;
+    shared = first;
+  }
+  return shared;
 }
 
 /**

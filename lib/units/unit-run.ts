@@ -257,7 +257,14 @@ class RunningUnit implements Unit {
   }
 }
 
+/** Up to so many are compared with each other, which needs no text of their keys. */
+const fewPlaces = 8;
+
+function hasOwnHash({ memoryHash }: Place, at: number, places: readonly Place[]): boolean {
+  return places.findIndex((other) => other.memoryHash === memoryHash) === at;
+}
+
 function unique(places: readonly Place[]): readonly Place[] {
-  if (places.length < 2) return places;
+  if (places.length <= fewPlaces && places.every(hasOwnHash)) return places;
   return [...new Map(places.map((place) => [place.id, place])).values()];
 }

@@ -8,6 +8,7 @@
  */
 import { borrowedBytesMax, copied, sameBytes } from '../base/bytes.ts';
 import type { Later } from '../base/later.ts';
+import { foundOf } from '../base/lists.ts';
 import {
   plainSibling,
   type Record,
@@ -64,10 +65,16 @@ interface Change {
   readonly draft: Draft;
   /** The record before this change; undefined for the stored one. */
   readonly before: Record | undefined;
+  readonly record: Record;
   /** Changes back what else has changed with it. */
   readonly undo: (() => void) | undefined;
   /** It is part of taking these out. */
   readonly taken: Taken | undefined;
+}
+
+/** The draft of a change, if this is the change that has made its record. */
+function draftIfLast({ draft, before, record }: Change): Draft | undefined {
+  return draft.record === record && before !== record ? draft : undefined;
 }
 
 /** Up to so many keys are searched one by one; more get a Map. */
@@ -123,14 +130,7 @@ export class UnitView implements Coordinator, UnitChanges {
 
   /** The keys that it has written, in the order of their last writes: that of their stamps. */
   get changed(): readonly Draft[] {
-    const [first] = this.#changes;
-    if (first === undefined) return noDrafts;
-    if (this.#changes.every(({ draft }) => draft === first.draft)) {
-      return first.draft.isChanged ? [first.draft] : noDrafts;
-    }
-    const latest = new Set<Draft>();
-    for (const { draft } of this.#changes.toReversed()) latest.add(draft);
-    return [...latest].reverse().filter(({ isChanged }) => isChanged);
+    return this.#changes.length === 0 ? noDrafts : foundOf(this.#changes, draftIfLast);
   }
 
   /** What it has taken out for its client; none if it has changed anything else. */
@@ -371,10 +371,10 @@ export class UnitView implements Coordinator, UnitChanges {
     const collection = draft.knownCollection;
     const before = draft.isChanged ? draft.record : undefined;
     const taken = this.#taking;
-    if (collection === undefined) this.#changes.push({ draft, before, undo, taken });
+    if (collection === undefined) this.#changes.push({ draft, before, record, undo, taken });
     else {
       const { state } = collection;
-      this.#changes.push({ draft, before, undo: () => collection.restore(state), taken });
+      this.#changes.push({ draft, before, record, undo: () => collection.restore(state), taken });
       if (!collection.follow(record.vv)) collection.isDoubtful = true;
     }
     draft.change(record);

@@ -26,6 +26,7 @@ export function parseInt64(text: Uint8Array): bigint | undefined {
     if (digit < 0) return undefined;
     value = value * 10 + digit;
   }
+  if (short === text.length) return BigInt(digitsAt === 1 ? -value : value);
   let whole = BigInt(value);
   for (let at = short; at < text.length; at += 1) {
     const digit = digitAt(text, at);

@@ -3,6 +3,7 @@
  * memory equal to them, wakes the commands that wait for an element, and notes which keys need
  * attention behind the clients (dead-elements.ts).
  */
+import { textIn } from '../../base/bytes.ts';
 import { nothing } from '../../base/later.ts';
 import { compareVersions } from '../../causal/version-vector.ts';
 import { isNamed } from '../../records/fills.ts';
@@ -151,7 +152,7 @@ export class ElementWatch {
 
   #tellOf(element: Place): void {
     const { id, storageKey } = headPlaceOf(element);
-    const name = element.storageKey.toString('latin1', storageKey.length);
+    const name = textIn(element.storageKey, storageKey.length, element.storageKey.length);
     this.news.changed(id, this.#source, name);
   }
 
@@ -162,7 +163,8 @@ export class ElementWatch {
       const isOfUnit = place.changedIn !== undefined;
       if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
       // The row before one that is alive may be alive too, and from an earlier life of the key.
-      const [isThere, wasThere] = [isAlive(row), isAlive(previous)];
+      const isThere = isAlive(row);
+      const wasThere = isAlive(previous);
       if (isCrate(place.storageKey)) {
         if (isThere && !this.#counts(place)) {
           this.noteAhead(headPlaceOf(place));
