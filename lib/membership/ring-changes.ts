@@ -91,10 +91,13 @@ export class RingChanges {
     return this.called(node, (id) => this.isDeadLeaver(id)) ?? this.#memberOf(node);
   }
 
-  /** The node with this name or id, among those that are meant. */
+  /** The node with this name or id, among those that are meant. Throws if there are several. */
   called(node: string, isMeant: (id: PeerId) => boolean): Member | undefined {
     const { members } = this.#ports.topology;
-    return members.find(({ id, name }) => (id === node || name === node) && isMeant(id));
+    const found = members.filter(({ id, name }) => (id === node || name === node) && isMeant(id));
+    if (found.length < 2) return found[0];
+    const ids = found.map(({ id }) => id).join(', ');
+    throw new RedisError(`ERR several members are called '${node}': name one by its id (${ids})`);
   }
 
   /** Whether the node is in no layout any more, and died before it had said that it left. */

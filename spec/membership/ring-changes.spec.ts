@@ -261,6 +261,15 @@ describe('a change of the ring', () => {
     expect(() => changesOf(a).plan({ kind: 'leave', node: 'x' })).to.throw(text);
   });
 
+  it('is refused for a name that two members share, and done for the id of one', async () => {
+    for (const member of a.topology.members) {
+      if (member.id === c.id) a.topology.noteMember({ ...member, name: 'b' });
+    }
+    expect(() => changesOf(a).plan({ kind: 'leave', node: 'b' })).to.throw(c.id);
+    expect(await run(changesOf(a).weight('b', 2))).to.match(/^ERR several members are called 'b'/);
+    expect(await run(changesOf(a).weight(c.id, 2))).to.equal('OK');
+  });
+
   it('can be looked at before: what would move, and nothing does', async () => {
     const before = a.ring;
     const joining = changesOf(a).plan({ kind: 'join', name: 'd', weight: 1, zone: '' });
