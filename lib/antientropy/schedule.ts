@@ -13,6 +13,8 @@ import type { SyncPorts } from './sync-ports.ts';
 export interface ScheduleOptions {
   /** Counts events after which copies may differ. */
   troubles(): number;
+  /** Told how much of it the comparisons with all other owners have mended. */
+  readonly damage: { readonly count: number; mendedCount: number };
 }
 
 interface Partner {
@@ -20,6 +22,10 @@ interface Partner {
   dueAtMs: number;
   /** When a comparison last found no difference. */
   cleanAtMs: number;
+  /** The damage that was known when that one began. */
+  knownCount: number;
+  /** The damage of which this owner has given back all that it holds. */
+  mendedCount: number;
 }
 
 const lookMs = 250;
@@ -99,9 +105,18 @@ export class Schedule {
     this.#service.asked = peer;
     // Set before the comparison: an event meanwhile may make another one due.
     partner.dueAtMs = Number.POSITIVE_INFINITY;
+    const { damage } = this.#options;
+    const { count } = damage;
     const end = await partner.exchange.run();
     const nowMs = clock.monotonicMs();
-    if (end === 'clean' || end === 'busy') partner.cleanAtMs = nowMs;
+    if (end === 'clean' || end === 'busy') {
+      partner.cleanAtMs = nowMs;
+      // A busy one passes over records that were just written; the next one does not.
+      partner.mendedCount = end === 'clean' ? count : partner.knownCount;
+      partner.knownCount = count;
+      const counts = [...this.#partners.values()].map(({ mendedCount }) => mendedCount);
+      damage.mendedCount = Math.min(count, ...counts);
+    }
     const nextAtMs = nowMs + waitsMs[end] + random.below(spreadMs);
     partner.dueAtMs = Math.min(partner.dueAtMs, nextAtMs);
   }
@@ -124,7 +139,9 @@ export class Schedule {
     for (const peer of coOwners) {
       if (this.#partners.has(peer)) continue;
       const exchange = new Exchange(this.#ports, peer);
-      this.#partners.set(peer, { exchange, dueAtMs: Number.NEGATIVE_INFINITY, cleanAtMs: nowMs });
+      const { mendedCount } = this.#options.damage;
+      const times = { dueAtMs: Number.NEGATIVE_INFINITY, cleanAtMs: nowMs };
+      this.#partners.set(peer, { exchange, ...times, knownCount: mendedCount, mendedCount });
     }
   }
 }

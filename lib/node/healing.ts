@@ -46,7 +46,7 @@ export class Healing {
   readonly #trees: HashTrees;
   readonly #ring: RingView;
 
-  constructor(parts: ReadParts & Pick<Parts, 'store'>, options: HealingOptions) {
+  constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
     const { trees, refuse } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;
@@ -61,9 +61,8 @@ export class Healing {
       trade: (peer, place) => trade(parts, memberOf(peer), place),
       mend: (place) => mend(parts, place),
     };
-    this.#schedule = new Schedule(ports, {
-      troubles: () => store.lostRecords + store.corruptRecords + hints.refused,
-    });
+    const { damage } = parts;
+    this.#schedule = new Schedule(ports, { damage, troubles: () => damage.count + hints.refused });
     this.#scrub = new Scrub(ports);
     const dead = new DeadElements(replica, store, system, () => false);
     const reaperPorts: ReaperPorts = {

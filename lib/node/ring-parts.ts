@@ -3,6 +3,7 @@
  * and succession ask each other, so some are asked for before they are made.
  */
 import { emptyBytes } from '../base/bytes.ts';
+import { Damage } from '../coordinator/common/damage.ts';
 import { DelayLine } from '../coordinator/common/delay-line.ts';
 import { Expiries } from '../coordinator/common/expiries.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
@@ -200,6 +201,7 @@ function partsOf(needed: Needed, made: Made): RingParts {
       underWay,
       longWaits: needed.longWaits,
     }),
+    damage: new Damage(needed.store),
     undelivered: new Undelivered(),
     expiries: new Expiries(system, () => ringClock.spreadMs),
     hedge: new DelayLine(system, () => hedgeMs),

@@ -32,7 +32,8 @@ export interface Terms {
   readonly life: Life;
 }
 
-type QuorumParts = ReadParts & Pick<Parts, 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
+type QuorumParts = ReadParts &
+  Pick<Parts, 'damage' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
 
 export class QuorumDrafts {
   readonly #parts: QuorumParts;

@@ -27,7 +27,10 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
     counts: { exchanges: 0, recordsSent: 0, recordsRepaired: 0 },
     ring: { version: 1, partitions: 64, coOwners: ['b'], sharedWith: () => [0], isUp: () => true },
   };
-  new Schedule(ports as unknown as SyncPorts, { troubles }).start();
+  new Schedule(ports as unknown as SyncPorts, {
+    troubles,
+    damage: { count: 0, mendedCount: 0 },
+  }).start();
   return { time, askedAtMs };
 }
 

@@ -6,6 +6,7 @@ import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Deferred, outcomeOf } from '../../lib/base/later.ts';
 import { emptyRecord, merge, type Record } from '../../lib/causal/record.ts';
+import { Damage } from '../../lib/coordinator/common/damage.ts';
 import { DelayLine } from '../../lib/coordinator/common/delay-line.ts';
 import { Expiries } from '../../lib/coordinator/common/expiries.ts';
 import { Gates } from '../../lib/coordinator/common/gates.ts';
@@ -248,6 +249,7 @@ export class SmallNode {
       decisions: new UnderWay(),
       undelivered: new Undelivered(),
       expiries: new Expiries(system, () => world.spreadMs),
+      damage: new Damage(rig.store),
       lastMessages: { areRecent: false, arrived: undefined },
       terms: { changes: 0, hasNewMember: false, awaits: () => false, begins: () => false },
       succession: {

@@ -41,6 +41,41 @@ describe('a list in a simulated ring', () => {
     expect(await agreedList(ring, 'queue')).to.deep.equal(['first', ...pushed]);
   });
 
+  for (const loss of ['drop', 'flipBit'] as const) {
+    for (const isCutOff of [false, true]) {
+      const where = isCutOff ? 'that is cut off' : 'beside the others';
+      it(`is not ended by an owner ${where} whose disk has lost its items (${loss})`, async () => {
+        const ring = await new SimRing(43, { nodes: 3, directives }).found();
+        const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
+        for (const key of keys) {
+          await ring.run(0, 'RPUSH', key, 'needed', 'done');
+          await ring.run(0, 'RPOP', key);
+        }
+        await ring.time.advance(500);
+        ring.crash(0, 'process');
+        const { disk } = ring.at(0);
+        const lost = [...disk.rows].filter(([, row]) => row.includes('needed'));
+        expect(lost).to.have.length(keys.length);
+        for (const [name] of lost) disk[loss]((key) => key.toString('latin1') === name);
+        await ring.time.run(ring.start(0));
+        const mend = isCutOff ? ring.split() : () => {};
+        if (isCutOff) await ring.time.advance(15_000);
+        const told: unknown[] = [];
+        for (const key of keys) told.push(await ring.run(0, 'RPUSH', key, 'new'));
+        mend();
+        for (const [at, key] of keys.entries()) {
+          if (!isCutOff) expect(told[at], key).to.equal(2);
+          const items = typeof told[at] === 'number' ? ['needed', 'new'] : ['needed'];
+          expect(await agreedList(ring, key), `${key}: ${told[at]}`).to.deep.equal(items);
+        }
+        await ring.time.advance(settleMs);
+        ring.split();
+        await ring.time.advance(3000);
+        expect(await ring.run(0, 'LPOP', keys[0] ?? ''), 'it is mended').to.equal('needed');
+      });
+    }
+  }
+
   it('keeps items that both sides have put into the same place in the same moment', async () => {
     const ring = await new SimRing(42, { nodes: 3, directives }).found();
     expect(await ring.run(1, 'RPUSH', 'list', 'a', 'z')).to.equal(2);

@@ -19,6 +19,7 @@ import type { RingView } from '../succession/ring-view.ts';
 import type { Succession } from '../succession/succession.ts';
 import type { Terms } from '../succession/terms.ts';
 import type { UnderWay } from '../succession/under-way.ts';
+import type { Damage } from './damage.ts';
 import type { DelayLine } from './delay-line.ts';
 import type { Expiries } from './expiries.ts';
 import type { OperationCounts } from './operation-counts.ts';
@@ -53,6 +54,7 @@ interface SlotHashes {
 export interface Parts {
   readonly system: System;
   readonly store: Store;
+  readonly damage: Damage;
   readonly transport: Transport;
   readonly ring: RingView;
   readonly replica: Replica;

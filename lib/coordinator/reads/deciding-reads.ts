@@ -3,27 +3,30 @@
  * alone, as after a power cut of all, or still be on its way. A unit of work would be lost by half
  * if one of its keys were decided on without it and the other one with it. So a decision waits for
  * the last messages of a member that is gone; and for a while after a process has ended or begun,
- * all owners are asked that are there, and not R of them.
+ * all owners are asked that are there, and not R of them. So they are while this node may lack
+ * records that it has held.
  */
 import { isLater, type Later } from '../../base/later.ts';
 import type { Place } from '../../records/place.ts';
 import type { Parts } from '../common/parts.ts';
 
 export function readToDecide<T>(
-  parts: Pick<Parts, 'lastMessages' | 'ring' | 'terms'>,
+  parts: Pick<Parts, 'damage' | 'lastMessages' | 'ring' | 'terms'>,
   place: Place,
   r: number,
   read: (r: number) => Later<T>,
 ): Later<T> {
-  const { lastMessages, ring, terms } = parts;
+  const { damage, lastMessages, ring, terms } = parts;
   const { arrived } = lastMessages;
   if (isLater(arrived)) return arrived.then(() => readToDecide(parts, place, r, read));
-  if (!terms.hasNewMember && !lastMessages.areRecent) return read(r);
+  if (!terms.hasNewMember && !lastMessages.areRecent && !damage.isPossible) return read(r);
   // One that has fallen silent would hold up everything until it counts as down.
   const owners = ring.ownersOf(place.slot);
-  const all = owners.filter((owner) => ring.verdict(owner) === 'up').length;
-  if (all <= r) return read(r);
-  const known = read(all);
-  // One of them may go meanwhile.
-  return isLater(known) ? known.then(undefined, () => read(r)) : known;
+  const readMost = (count: number): Later<T> => {
+    if (count <= r) return read(r);
+    const known = read(count);
+    // One of them may go meanwhile.
+    return isLater(known) ? known.then(undefined, () => readMost(count - 1)) : known;
+  };
+  return readMost(owners.filter((owner) => ring.verdict(owner) === 'up').length);
 }

@@ -26,7 +26,7 @@ import {
 } from './element-messages.ts';
 import { unlikeElements } from './unlike-elements.ts';
 
-type ElementParts = AskingParts & Pick<Parts, 'hedge' | 'replica' | 'store' | 'trees'>;
+type ElementParts = AskingParts & Pick<Parts, 'damage' | 'hedge' | 'replica' | 'store' | 'trees'>;
 type Elements = ElementsPage['elements'];
 
 /** How often two owners are compared, and after which time, until everything is read. */
@@ -58,12 +58,13 @@ export class ElementReads {
     source: number = this.#parts.ring.self,
     least: number = r,
   ): Later<boolean> {
-    const { ring, hedge, replica } = this.#parts;
+    const { ring, hedge, replica, damage } = this.#parts;
     if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
     const isLarge = replica.elements.collections.countOf(head) >= largeMin;
     const ready = ring.ownersOf(head.slot).filter((owner) => !isLarge || ring.acts(owner));
     const wanted = Math.max(least, Math.min(r, ready.length));
-    const needed = Math.max(wanted - 1, source === ring.self ? 0 : 1);
+    const isDoubtful = damage.isKnown && ring.ownersOf(head.slot).length > 1;
+    const needed = Math.max(wanted - 1, source === ring.self && !isDoubtful ? 0 : 1);
     if (needed <= 0) return true;
     const done = new Deferred<boolean>();
     let isSame = true;
@@ -77,7 +78,7 @@ export class ElementReads {
         ? (ring.nearest(ready, asked) ?? ring.nearest(owners, asked))
         : source;
       if (member === undefined) {
-        if (open === 0) done.fail(tooFew(r, answered + 1));
+        if (open === 0) done.fail(tooFew(Math.max(r, needed + 1), answered + 1));
         return;
       }
       asked.push(member);
@@ -218,7 +219,7 @@ export class ElementReads {
   }
 
   /** What a member holds is news to all others, but not to this node. */
-  #merge(from: string, head: Place, elements: Elements): Later<void> {
+  async #merge(from: string, head: Place, elements: Elements): Promise<void> {
     const { replica } = this.#parts;
     const flushStamp = replica.flushed.of(head.db);
     const incoming: { readonly place: Place; readonly record: Record }[] = [];
@@ -229,7 +230,14 @@ export class ElementReads {
       const sent = decodeRecord(record);
       incoming.push({ place, record: withoutFlushed(sent, flushStamp) });
     }
-    return incoming.length === 0 ? undefined : replica.drafts.absorb(incoming, nothing, from);
+    if (incoming.length === 0) return;
+    try {
+      await replica.drafts.absorb(incoming, nothing, from);
+    } catch (error) {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      // One by one they take the place of corrupt rows.
+      await Promise.all(incoming.map(({ place, record }) => replica.absorb(place, record)));
+    }
   }
 
   /** Whether this very record is committed here, as far as that is in memory. */

@@ -40,7 +40,7 @@ import { type Delivery, Replication, type ReplicationParts } from './replication
 
 export type WriteParts = ReadParts &
   ReplicationParts &
-  Pick<Parts, 'decisions' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
+  Pick<Parts, 'damage' | 'decisions' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
 
 /** What all writes of a node share. */
 export interface WriteTools {

@@ -1,0 +1,31 @@
+/**
+ * Whether this node may lack records that it has held (rule: no guessing). Until the other owners
+ * have given them back, it does not decide on its own copies alone: a list of which it sees no item
+ * would end, and take all items along at every owner.
+ */
+import type { Store } from '../../storage/store.ts';
+
+export class Damage {
+  readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
+  /** The `count` before the latest comparisons with all other owners. */
+  mendedCount = 0;
+
+  constructor(store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>) {
+    this.#store = store;
+  }
+
+  /** Records that were found lost or corrupt since the start. */
+  get count(): number {
+    return this.#store.lostRecords + this.#store.corruptRecords;
+  }
+
+  /** Some was found, and is not mended yet. */
+  get isKnown(): boolean {
+    return this.count > this.mendedCount;
+  }
+
+  /** The same, or the check after the start may still find some. */
+  get isPossible(): boolean {
+    return this.#store.verified.pending || this.isKnown;
+  }
+}
