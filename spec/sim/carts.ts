@@ -1,11 +1,14 @@
 /**
  * Carts on both sides of a split: clients add to hashes, take out and empty them through all nodes,
- * while links are cut and nodes crash, pause and restart. Each value is written once, so the end
- * tells what has become of it:
+ * while links are cut, nodes crash, pause, join and leave, and one of them loses rows. Some come
+ * back when the ring has forgotten what they removed. Each value is written once, so the end tells
+ * what has become of it:
  *
  *   C1  an acknowledged addition is gone only by a removal that saw it or began after it; what a
- *       removal has shown to its client does not return
+ *       removal has shown to its client does not return, nor, where quorums overlap, what was
+ *       acknowledged before it
  *   C2  all nodes answer the same, and HLEN is what can be read
+ *   C6  a new time to live removes nothing
  */
 import { type Errands, type Findings, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -21,6 +24,12 @@ const aheadMs = 10_000;
 /** In which a key agrees with elements that two sides have changed. */
 const tidyMs = 15_000;
 
+/** In which a ring forgets what was removed. */
+const forgetMs = 200_000;
+/** Longer than any run. */
+const ttlSeconds = '100000';
+
+const troubles = ['cut', 'cut', 'cut', 'crash', 'pause', 'damage', 'join', 'leave'] as const;
 const keys = ['cart', 'basket'];
 const fields = ['a', 'b', 'c', 'd'];
 
@@ -71,10 +80,17 @@ class Shopping {
   }
 
   async run(): Promise<void> {
+    await this.#visit();
+    if (!this.#random.chance(0.03)) return;
+    await this.#ring.time.advance(forgetMs);
+    await this.#visit();
+  }
+
+  async #visit(): Promise<void> {
     const random = this.#random;
     const clients = Array.from({ length: random.between(3, 6) }, (_, at) => at % this.#members);
     const lasting = Promise.all(clients.map((node) => this.#shop(node, random.between(4, 14))));
-    for (let trouble = random.below(4); trouble > 0; trouble -= 1) {
+    for (let trouble = random.below(5); trouble > 0; trouble -= 1) {
       await this.#ring.time.advance(random.between(50, 1500));
       this.#trouble();
     }
@@ -110,13 +126,18 @@ class Shopping {
     }
     const removals = this.#removals.filter((removal) => removal.key === key);
     for (const [field, value] of there) {
-      const by = removals.find((removal) => removal.shown.includes(value));
+      const addedMs = this.#additions.find((added) => added.value === value)?.untilMs ?? never;
+      const by = removals.find((removal) => {
+        const covers = (removal.field ?? field) === field && removal.untilMs !== never;
+        const isAfter = this.#doQuorumsOverlap && covers && removal.fromMs > addedMs;
+        return isAfter || removal.shown.includes(value);
+      });
       if (by !== undefined) failures.push(`C1: ${key}.${field}=${value} is back; ${storyOf(by)}`);
     }
     for (const added of this.#additions) {
       const now = there.get(added.field);
       if (added.key !== key || !added.isAcknowledged || now === added.value) continue;
-      const sinceMs = added.fromMs - (this.#members === 4 ? aheadMs : 0);
+      const sinceMs = added.fromMs - (this.#doQuorumsOverlap ? 0 : aheadMs);
       const isReplaced = this.#additions.some(
         ({ value, untilMs }) => value === now && untilMs > sinceMs,
       );
@@ -130,15 +151,23 @@ class Shopping {
     return failures;
   }
 
+  /** Whether every read meets every acknowledged write. */
+  get #doQuorumsOverlap(): boolean {
+    return this.#members === 3 && !this.#errands.hasLostRows;
+  }
+
   /** Something that lasts for a while. */
   #trouble(): void {
     const random = this.#random;
     const node = random.below(this.#members);
     const forMs = random.between(50, 4000);
-    const kind = random.pick(['cut', 'cut', 'crash', 'pause'] as const);
+    const kind = random.pick(troubles);
     const { isUp, paused } = this.#ring.at(node);
     if (kind === 'cut') this.#errands.cutOff(this.#sideOf(node), forMs);
-    else if (isUp && !paused) this.#errands[kind](node, forMs);
+    else if (kind === 'join') this.#errands.join();
+    else if (!isUp || paused) return;
+    else if (kind === 'damage') this.#errands.damage(node, forMs, random);
+    else this.#errands[kind](node, forMs);
   }
 
   /** The node alone, or half of four. */
@@ -152,6 +181,7 @@ class Shopping {
       await this.#errands.sleep(random.below(400));
       await this.#errands.untilUp(node);
       const key = random.pick(keys);
+      if (random.chance(0.15)) await this.#errands.ask(node, [['EXPIRE', key, ttlSeconds]]);
       if (random.chance(0.65)) await this.#add(node, key, random.pick(fields));
       else await this.#remove(node, key, random.chance(0.6) ? random.pick(fields) : undefined);
     }
@@ -173,17 +203,14 @@ class Shopping {
     const fromMs = this.#ring.time.nowMs;
     const removal: Removal = { key, field, fromMs, untilMs: never, shown: [] };
     this.#removals.push(removal);
-    const commands =
-      field === undefined
-        ? [
-            ['HVALS', key],
-            ['DEL', key],
-          ]
-        : [
-            ['HMGET', key, field],
-            ['HDEL', key, field],
-          ];
-    const replies = await this.#errands.ask(node, [['MULTI'], ...commands, ['EXEC']]);
+    const look = field === undefined ? ['HVALS', key] : ['HMGET', key, field];
+    const remove = field === undefined ? ['DEL', key] : ['HDEL', key, field];
+    if (this.#random.chance(0.4)) {
+      const [reply] = await this.#errands.ask(node, [remove]);
+      if (typeof reply === 'number') removal.untilMs = this.#ring.time.nowMs;
+      return;
+    }
+    const replies = await this.#errands.ask(node, [['MULTI'], look, remove, ['EXEC']]);
     const answer = replies.at(-1);
     // Where no node can run both together, each has an answer or an error of its own.
     if (!Array.isArray(answer) || !Array.isArray(answer[0]) || typeof answer[1] !== 'number')

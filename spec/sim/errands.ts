@@ -3,6 +3,8 @@
  * and which are judged once it has healed (carts.ts, transfers.ts).
  */
 import type { Random } from '../../lib/runtime/ports.ts';
+import { loseRows } from './lost-rows.ts';
+import type { Status } from './people.ts';
 import { describe } from './requests.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
 import { SimRing } from './sim-ring.ts';
@@ -43,6 +45,7 @@ export async function runErrands(
   const random = stream(seed, name);
   const ring = new SimRing(seed, {
     nodes: members,
+    machines: members + 1,
     directives: {
       ...{ partitions: '8', quorum },
       appendfsync: random.chance(0.5) ? 'always' : 'everysec',
@@ -56,9 +59,10 @@ export async function runErrands(
   const startedMs = ring.time.nowMs;
   try {
     await ring.found();
-    const found = await play(new Errands(ring, members), random);
+    const errands = new Errands(ring);
+    const found = await play(errands, random);
     failures.push(...found.failures);
-    counts = found.counts;
+    counts = new Map([...found.counts, ...errands.counts]);
   } catch (error) {
     unhandled(error);
   } finally {
@@ -77,12 +81,18 @@ export type Requests = readonly (readonly string[])[];
 
 export class Errands {
   readonly ring: SimRing;
-  /** The numbers of the nodes. */
-  readonly #members: readonly number[];
+  /** Of the rare troubles. */
+  readonly counts = new Map<string, number>();
+  /** The node whose disk loses rows: with a second one, a record might lose all its copies. */
+  #damaged: number | undefined;
+  #isChanged = false;
 
-  constructor(ring: SimRing, members: number) {
+  constructor(ring: SimRing) {
     this.ring = ring;
-    this.#members = [...Array(members).keys()];
+  }
+
+  get hasLostRows(): boolean {
+    return this.#damaged !== undefined;
   }
 
   sleep(ms: number): Promise<undefined> {
@@ -103,6 +113,7 @@ export class Errands {
   async ask(node: number, requests: Requests): Promise<readonly unknown[]> {
     const session = this.ring.session(node);
     const isOver = this.#untilGone(node, this.ring.time.nowMs + patienceMs);
+    const fromMs = this.ring.time.nowMs.toFixed(3);
     const replies: unknown[] = [];
     for (const words of requests) {
       if (!this.ring.at(node).isUp) break;
@@ -111,6 +122,9 @@ export class Errands {
       replies.push(reply);
       if (reply === undefined) break;
     }
+    const asked = requests.map((words) => words.join(' ')).join(', ');
+    const last = JSON.stringify(replies.at(-1));
+    this.ring.trace.add(`n${node + 1}`, `${asked} -> ${last}, asked at ${fromMs}`);
     return replies;
   }
 
@@ -124,7 +138,7 @@ export class Errands {
   /** Cuts these nodes off from all others for a while. */
   cutOff(side: readonly number[], forMs: number): void {
     const { ring } = this;
-    const others = this.#members.filter((node) => !side.includes(node));
+    const others = [...ring.machines.keys()].filter((node) => !side.includes(node));
     const links = side.flatMap((node) =>
       others.flatMap((other) => [[node, other] as const, [other, node] as const]),
     );
@@ -141,6 +155,30 @@ export class Errands {
     ring.time.timers().after(forMs, () => this.#startAgain(node));
   }
 
+  /** As `crash`, and the next process finds records missing or damaged. */
+  damage(node: number, forMs: number, random: SeededRandom): void {
+    this.crash(node, forMs);
+    if (this.#damaged !== undefined) return;
+    this.#damaged = node;
+    this.counts.set('rows lost', loseRows(this.ring, node, random));
+  }
+
+  /** The spare machine joins. A run has one change. */
+  join(): void {
+    const { ring } = this;
+    if (this.#isChanged) return;
+    this.#isChanged = true;
+    this.counts.set('joins', 1);
+    void ring.join(ring.machines.length - 1, ring.present);
+  }
+
+  /** Its process goes on until the run is over. The ring may refuse it. */
+  leave(node: number): void {
+    if (this.#isChanged) return;
+    this.#isChanged = true;
+    void this.ask(node, [['DYN.RING', 'LEAVE', `n${node + 1}`]]);
+  }
+
   /** Stops it cleanly, and starts it again at once. */
   restart(node: number): void {
     void this.ring.stop(node).then(() => this.#startAgain(node));
@@ -148,7 +186,8 @@ export class Errands {
 
   /** Unless it is already on its way, because the run is over (`settled`). */
   #startAgain(node: number): void {
-    if (this.ring.at(node).state === 'down') void this.ring.start(node);
+    if (this.ring.at(node).state === 'down' && this.ring.isPresent(node))
+      void this.ring.start(node);
   }
 
   pause(node: number, forMs: number): void {
@@ -163,17 +202,12 @@ export class Errands {
    */
   async settled(ask: (node: number) => Promise<string>): Promise<string | undefined> {
     const { ring } = this;
-    for (const a of this.#members) for (const b of this.#members) ring.mend(a, b);
-    for (const node of this.#members) {
-      if (ring.at(node).paused) ring.resume(node);
-      while (['starting', 'stopping'].includes(ring.at(node).state)) await ring.time.advance(10);
-      if (ring.at(node).state === 'down') await ring.time.run(ring.start(node));
-    }
+    await this.#endTrouble();
     const endMs = ring.time.nowMs + healMs;
     let before: string | undefined;
     for (;;) {
       const answers: string[] = [];
-      for (const node of this.#members) answers.push(await ring.time.run(ask(node)));
+      for (const node of ring.present) answers.push(await ring.time.run(ask(node)));
       const isRefused = answers.some((answer) => /UNAVAILABLE|CLUSTERDOWN/.test(answer));
       const isAlike = new Set(answers).size === 1 && !isRefused;
       if (isAlike && answers[0] === before) return before;
@@ -181,5 +215,34 @@ export class Errands {
       before = isAlike ? answers[0] : undefined;
       await ring.time.advance(1000);
     }
+  }
+
+  async #endTrouble(): Promise<void> {
+    const { ring } = this;
+    for (const a of ring.machines.keys()) for (const b of ring.machines.keys()) ring.mend(a, b);
+    const areUp = (): boolean => {
+      for (const node of ring.present) {
+        if (ring.at(node).paused) ring.resume(node);
+        this.#startAgain(node);
+      }
+      return ring.present.every((node) => ring.at(node).isUp);
+    };
+    await ring.until(areUp, healMs, 'all nodes are up');
+    if (this.#isChanged) await ring.until(() => this.#isAtRest(), healMs, 'the change is over');
+  }
+
+  /** Whether no node knows of a change, and one that has left holds nothing; that one is stopped. */
+  async #isAtRest(): Promise<boolean> {
+    const { ring } = this;
+    const { present } = ring;
+    for (const node of present) {
+      const status = (await ring.run(node, 'DYN.RING', 'STATUS')) as Status;
+      if (status.transition > 0) return false;
+      if (!/has left its ring/.test(`${await ring.run(node, 'DBSIZE')}`)) continue;
+      this.counts.set('leaves', 1);
+      ring.leave(node);
+      await ring.time.run(ring.stop(node));
+    }
+    return true;
   }
 }

@@ -2,6 +2,7 @@
  * Faults that the simulator must find: the honest measure of what it is able to see. Most are bugs
  * that such systems have had; `why` says which, the name is only a label for the command line.
  */
+import { collectionMutants } from './collection-mutants.ts';
 import type { PlanKind } from './kinds.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { unitMutants } from './unit-mutants.ts';
@@ -411,54 +412,7 @@ export const mutants: readonly Mutant[] = [
       },
     ],
   },
-  {
-    name: 'C1',
-    why: 'removing an element says nothing of what it has seen: older copies bring it back',
-    only: 'carts',
-    edits: [
-      {
-        file: 'lib/units/key-elements.ts',
-        find: '{ vv: including(draft.vv, dot), siblings: [] }',
-        replace: '{ vv: [], siblings: [] }',
-      },
-    ],
-  },
-  {
-    name: 'C2',
-    why: 'a delete covers the key alone: its elements come back with the next one',
-    only: 'carts',
-    edits: [
-      {
-        file: 'lib/coordinator/common/update-core.ts',
-        find: 'return elements.length === 0 ? vv : join(vv, elements);',
-        replace: 'return vv;',
-      },
-    ],
-  },
-  {
-    name: 'C3',
-    why: 'the first owner decides on the elements that it has, whatever others have taken',
-    only: 'linear',
-    edits: [
-      {
-        file: 'lib/coordinator/reads/element-reads.ts',
-        find: 'if (needed <= 0) return true;',
-        replace: 'if (needed >= 0) return true;',
-      },
-    ],
-  },
-  {
-    name: 'C4',
-    why: 'a delete hides elements that it has not seen',
-    only: 'carts',
-    edits: [
-      {
-        file: 'lib/node/command-ports.ts',
-        find: 'const unit = (one: Unit): void => one.revive(db, key);',
-        replace: 'const unit = (_one: Unit): void => undefined;',
-      },
-    ],
-  },
+  ...collectionMutants,
   ...unitMutants,
   ...linearMutants,
 ];

@@ -1,7 +1,7 @@
 /**
  * Queues that are filled and emptied through all nodes, as lists, sets, sorted sets and streams,
- * while links are cut and nodes crash, pause and restart. Each element is added once, so the end
- * tells what has become of it:
+ * while links are cut, nodes crash, pause, restart, join and leave, and one of them loses rows.
+ * Each element is added once, so the end tells what has become of it:
  *
  *   C1  an element whose addition was acknowledged is there, or a client was given it
  *   C2  all nodes answer the same, and the length is that of what can be read
@@ -14,7 +14,8 @@ import { type Errands, type Findings, nodes, type Requests, runErrands } from '.
 import type { SeededRandom } from './seeded-random.ts';
 import type { Outcome } from './simulate.ts';
 
-const troubles = ['none', 'crash', 'restart', 'pause', 'cut', 'all'] as const;
+const strikes = ['crash', 'restart', 'pause', 'cut', 'damage', 'join', 'leave'] as const;
+const troubles = ['none', ...strikes, 'all'] as const;
 type Trouble = (typeof troubles)[number];
 
 const keys = ['jobs', 'mails'];
@@ -217,13 +218,8 @@ class Workshop {
     if (remove !== undefined) await this.#ask(node, remove(key, answer));
   }
 
-  async #ask(node: number, request: readonly string[]): Promise<readonly unknown[]> {
-    const { ring } = this.#errands;
-    const fromMs = ring.time.nowMs.toFixed(3);
-    const replies = await this.#errands.ask(node, [request]);
-    const reply = JSON.stringify(replies[0]);
-    ring.trace.add(`n${node + 1}`, `${request.join(' ')} -> ${reply}, asked at ${fromMs}`);
-    return replies;
+  #ask(node: number, request: readonly string[]): Promise<readonly unknown[]> {
+    return this.#errands.ask(node, [request]);
   }
 
   #strike(): void {
@@ -231,14 +227,15 @@ class Workshop {
     const { ring } = this.#errands;
     const node = random.below(nodes);
     const forMs = random.between(50, 3000);
-    const kind =
-      this.#trouble === 'all' ? random.pick(['crash', 'restart', 'pause', 'cut']) : this.#trouble;
+    const kind = this.#trouble === 'all' ? random.pick(strikes) : this.#trouble;
     const { isUp, paused } = ring.at(node);
     if (kind === 'cut') this.#errands.cutOff([node], forMs);
-    else if (!isUp || paused) return;
-    else if (kind === 'restart') void ring.stop(node).then(() => ring.start(node));
-    else if (kind === 'crash' || kind === 'pause') this.#errands[kind](node, forMs);
-    if (kind === 'crash' || kind === 'restart') this.#deaths[node] = (this.#deaths[node] ?? 0) + 1;
+    else if (kind === 'join') this.#errands.join();
+    else if (!isUp || paused || kind === 'none') return;
+    else if (kind === 'damage') this.#errands.damage(node, forMs, random);
+    else this.#errands[kind](node, forMs);
+    const hasDied = kind === 'crash' || kind === 'restart' || kind === 'damage';
+    if (hasDied) this.#deaths[node] = (this.#deaths[node] ?? 0) + 1;
   }
 
   async #answer(node: number): Promise<string> {

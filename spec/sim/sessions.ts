@@ -4,7 +4,7 @@
  * or after the nodes have forgotten it. Each value is written once, so it shows whether it was
  * written before the hash expired:
  *
- *   C3  what has expired is never seen again, and does not count
+ *   C3  what has expired is never seen again, and does not count; what is written after it shows
  */
 import { type Errands, type Findings, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -111,7 +111,7 @@ class Visitor {
       ([field, value]) => field !== 'id' && Number(value) < this.#firstOfLife,
     );
     const count = 1 + pairs.length / 2;
-    if (old.length > 0 || (isNew && added !== count)) {
+    if (old.length > 0 || (isNew && added !== count) || Object.keys(shown).length < count) {
       const story = `${this.#key} at ${Math.round(time.nowMs)} ms through n${node + 1}`;
       this.failures.push(
         `C3: ${story}: HSET of ${count} answered ${added}, there is ${JSON.stringify(shown)}, ` +

@@ -1,0 +1,118 @@
+/** Faults of hashes, sets, sorted sets, lists and streams: each leaves out one of their rules. */
+import type { Mutant } from './mutants.ts';
+
+export const collectionMutants: readonly Mutant[] = [
+  {
+    name: 'C1',
+    why: 'removing an element says nothing of what it has seen: older copies bring it back',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/units/key-elements.ts',
+        find: '{ vv: including(draft.vv, dot), siblings: [] }',
+        replace: '{ vv: [], siblings: [] }',
+      },
+    ],
+  },
+  {
+    name: 'C2',
+    why: 'a delete covers the key alone: its elements come back with the next one',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/coordinator/common/update-core.ts',
+        find: 'return elements.length === 0 ? vv : join(vv, elements);',
+        replace: 'return vv;',
+      },
+    ],
+  },
+  {
+    name: 'C3',
+    why: 'the first owner decides on the elements that it has, whatever others have taken',
+    only: 'linear',
+    edits: [
+      {
+        file: 'lib/coordinator/reads/element-reads.ts',
+        find: 'if (needed <= 0) return true;',
+        replace: 'if (needed >= 0) return true;',
+      },
+    ],
+  },
+  {
+    name: 'C4',
+    why: 'a delete hides elements that it has not seen',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/node/command-ports.ts',
+        find: 'const unit = (one: Unit): void => one.revive(db, key);',
+        replace: 'const unit = (_one: Unit): void => undefined;',
+      },
+    ],
+  },
+  {
+    name: 'C5',
+    why: 'a key is written under the actor of its elements: a new time to live deletes them',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/replica/row-changes.ts',
+        find: 'this.#issuers = { actors, clock };',
+        replace: 'this.#issuers = { actors: new ElementActors(actors), clock };',
+      },
+    ],
+  },
+  {
+    name: 'C6',
+    why: 'the next life of an expired key does not cover the elements of the last',
+    only: 'sessions',
+    edits: [
+      {
+        file: 'lib/units/key-elements.ts',
+        find: 'holdsCollection(record) ? join(known, elements) : known;',
+        replace: 'known;',
+      },
+    ],
+  },
+  {
+    name: 'C7',
+    why: 'an expired key hides what is written after its end',
+    only: 'sessions',
+    edits: [
+      {
+        file: 'lib/units/key-elements.ts',
+        find: '    const dot = this.#head.issue(vv);\n',
+        replace:
+          '    const dot = this.#head.issue(vv);\n' +
+          '    expireAtMs ||= record.siblings[0]?.expireAtMs ?? 0;\n',
+      },
+    ],
+  },
+  {
+    name: 'C8',
+    why: 'a deleted key counts as empty, whatever rows of elements its owners have',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/replica/dead-elements.ts',
+        find: 'if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return true;',
+        replace: 'if (head !== undefined) return true;',
+      },
+    ],
+  },
+  {
+    name: 'C9',
+    why: 'an element that is missing counts as removed if a later one of its actor was seen',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/replica/collections/collection.ts',
+        find: '    const value = row && this.#valueIn(row);\n',
+        replace:
+          '    const isOld = row && versionVectorIn(row).every((dot) => covered(this.seen, dot));\n' +
+          '    if (isOld && !this.of(kind).has(name)) return;\n' +
+          '    const value = row && this.#valueIn(row);\n',
+      },
+    ],
+  },
+];

@@ -1,0 +1,29 @@
+/**
+ * Takes records from the disk of a node whose process is down, or damages them. Each of them lies
+ * at another node too, so no more is destroyed than a ring promises to survive.
+ */
+import { recordIn } from '../../lib/records/stored-record.ts';
+import type { SeededRandom } from './seeded-random.ts';
+import type { SimRing } from './sim-ring.ts';
+
+/** Answers how many. */
+export function loseRows(ring: SimRing, node: number, random: SeededRandom): number {
+  const { disk, host } = ring.at(node);
+  const others = ring.present.filter((other) => other !== node).map((other) => ring.at(other).disk);
+  const isSpare = ([name, row]: readonly [string, Buffer]): boolean =>
+    name.startsWith('d') &&
+    others.some(({ rows }) => {
+      const copy = rows.get(name);
+      return copy !== undefined && recordIn(copy).equals(recordIn(row));
+    });
+  const share = random.pick([0.2, 0.5, 1]);
+  const lost = [...disk.rows].filter(isSpare).filter(() => random.chance(share));
+  const isFlipped = random.chance(0.5);
+  for (const [name] of lost) {
+    const isIt = (key: Buffer): boolean => key.toString('latin1') === name;
+    if (isFlipped) disk.flipBit(isIt);
+    else disk.drop(isIt);
+    ring.trace.add(host, `${isFlipped ? 'damaged' : 'lost'}: ${JSON.stringify(name.slice(8))}`);
+  }
+  return lost.length;
+}
