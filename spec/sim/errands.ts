@@ -112,7 +112,8 @@ export class Errands {
    */
   async ask(node: number, requests: Requests): Promise<readonly unknown[]> {
     const session = this.ring.session(node);
-    const isOver = this.#untilGone(node, this.ring.time.nowMs + patienceMs);
+    const wait = { untilMs: this.ring.time.nowMs + patienceMs };
+    const isOver = this.#untilGone(node, wait);
     const fromMs = this.ring.time.nowMs.toFixed(3);
     const replies: unknown[] = [];
     for (const words of requests) {
@@ -122,15 +123,16 @@ export class Errands {
       replies.push(reply);
       if (reply === undefined) break;
     }
+    wait.untilMs = 0;
     const asked = requests.map((words) => words.join(' ')).join(', ');
     const last = JSON.stringify(replies.at(-1));
     this.ring.trace.add(`n${node + 1}`, `${asked} -> ${last}, asked at ${fromMs}`);
     return replies;
   }
 
-  async #untilGone(node: number, untilMs: number): Promise<undefined> {
+  async #untilGone(node: number, wait: { readonly untilMs: number }): Promise<undefined> {
     const { lives } = this.ring.at(node);
-    while (this.ring.at(node).lives === lives && this.ring.time.nowMs < untilMs) {
+    while (this.ring.at(node).lives === lives && this.ring.time.nowMs < wait.untilMs) {
       await this.sleep(goneMs);
     }
   }
