@@ -27,8 +27,12 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
     const { db, key } = parseDataKey(storageKey);
     const unit = (one: Unit): void => one.revive(db, key);
     const { units } = coordination.operations;
-    const again = (): void => replica.elements.noteDoubtful(placeOfStorageKey(storageKey));
-    outcomeOf(() => units.run({ keys: [{ db, key }] }, unit), nothing, again);
+    const head = placeOfStorageKey(storageKey);
+    const again = (): void => replica.elements.noteDoubtful(head);
+    // No client has asked to end the key, so no acknowledged element may be overlooked.
+    const { n, r, w } = coordinator.quorum(db);
+    const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;
+    outcomeOf(() => units.run({ keys: [{ db, key }], r: asked }, unit), nothing, again);
   };
   return dispatch;
 }

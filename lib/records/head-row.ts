@@ -45,6 +45,11 @@ export function fillsOf(row: Buffer): VersionVector {
   return fillsIn(readRecord(row));
 }
 
+/** Whether the key has several values, of writes that have not seen each other. */
+export function hasSiblings(row: Buffer): boolean {
+  return peekWinner(row, recordStart(row), winnerView).siblings > 1;
+}
+
 /** Whether the key still has the collection that it had, whatever its expiry is by now. */
 export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
   if (row === undefined || collectionIn(row) === 0) return false;

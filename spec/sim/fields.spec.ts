@@ -193,6 +193,20 @@ describe('a key whose elements both sides of a split have changed', () => {
     await until(ring, [0, 0, null]);
   });
 
+  for (const deleter of [0, 1]) {
+    it(`is gone if n${deleter + 1} has deleted it, and the other side has set its expiry`, async () => {
+      const { ring, mend } = await begin();
+      await ring.run(deleter, 'DEL', 'cart');
+      expect(await ring.run(1 - deleter, 'EXPIRE', 'cart', 1000)).to.equal(1);
+      // No node has its elements in memory any more.
+      for (const node of [0, 1, 2]) ring.crash(node, 'process');
+      mend();
+      await ring.startAll();
+      await ring.time.advance(settleMs);
+      await until(ring, [0, 0, null]);
+    });
+  }
+
   it('is there with what one has added, if the other has deleted it', async () => {
     const { ring, mend } = await begin();
     await ring.run(0, 'DEL', 'cart');

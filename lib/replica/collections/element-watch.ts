@@ -7,7 +7,14 @@ import { textIn } from '../../base/bytes.ts';
 import { nothing } from '../../base/later.ts';
 import { compareVersions } from '../../causal/version-vector.ts';
 import { isNamed } from '../../records/fills.ts';
-import { collectionIn, covers, coversMore, fillsOf, isSameLife } from '../../records/head-row.ts';
+import {
+  collectionIn,
+  covers,
+  coversMore,
+  fillsOf,
+  hasSiblings,
+  isSameLife,
+} from '../../records/head-row.ts';
 import { headPlaceOf, lastingPlace, type Place } from '../../records/place.ts';
 import { isAlive, readStanding } from '../../records/stored-record.ts';
 import type { Random } from '../../runtime/ports.ts';
@@ -42,6 +49,8 @@ export class ElementWatch {
   readonly #hidden = new Map<string, Place>();
   /** Keys of which a peer has removed the last element that was known here. */
   readonly #hollow = new Map<string, Place>();
+  /** Keys that two sides have written: one may have deleted what the other has given an expiry. */
+  readonly #contested = new Map<string, Place>();
   /** Keys with crates that were written ahead. */
   readonly #ahead = new Map<string, Place>();
   /** The member whose decision is being stored. */
@@ -87,12 +96,16 @@ export class ElementWatch {
   }
 
   /**
-   * Keys that are there without any element, because two sides have removed different ones. A
-   * stream may be empty.
+   * Keys that are there without any element, because two sides have removed different ones; and
+   * those that two sides have written, unless some are in memory. A stream may be empty.
    */
   takeHollow(): readonly Place[] {
-    const hollow = [...this.#hollow.values()].filter((head) => this.#isHollow(head));
+    const hollow = [
+      ...[...this.#hollow.values()].filter((head) => this.#isHollow(head)),
+      ...[...this.#contested.values()].filter((head) => this.collections.countOf(head) === 0),
+    ];
     this.#hollow.clear();
+    this.#contested.clear();
     return hollow;
   }
 
@@ -158,39 +171,43 @@ export class ElementWatch {
 
   /** `row` takes the place of `previous`, in this turn. */
   follow(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
-    if (place.isElement) {
-      // A unit of this node deletes the key itself, with its last element.
-      const isOfUnit = place.changedIn !== undefined;
-      if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
-      // The row before one that is alive may be alive too, and from an earlier life of the key.
-      const isThere = isAlive(row);
-      const wasThere = isAlive(previous);
-      if (isCrate(place.storageKey)) {
-        if (isThere && !this.#counts(place)) {
-          this.noteAhead(headPlaceOf(place));
-          return;
-        }
-      } else if (isThere || wasThere) this.onElement(place, isThere);
-      if (isThere && !wasThere) this.#came(place, row as Buffer);
-      const isGone = wasThere && !isThere && !isOfUnit;
-      if (isGone && this.#isHollow(headPlaceOf(place))) {
-        note(this.#hollow, headPlaceOf(place));
+    if (place.isElement) this.#followElement(place, previous, row);
+    else this.#followKey(place, previous, row);
+  }
+
+  #followElement(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
+    // A unit of this node deletes the key itself, with its last element.
+    const isOfUnit = place.changedIn !== undefined;
+    if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
+    // The row before one that is alive may be alive too, and from an earlier life of the key.
+    const isThere = isAlive(row);
+    const wasThere = isAlive(previous);
+    if (isCrate(place.storageKey)) {
+      if (isThere && !this.#counts(place)) {
+        this.noteAhead(headPlaceOf(place));
+        return;
       }
-      // What is only forgotten is news to no member.
-      const isNews = row !== undefined && !this.news.isIdle;
-      if (isNews) this.#tellOf(place);
-      return;
-    }
+    } else if (isThere || wasThere) this.onElement(place, isThere);
+    if (isThere && !wasThere) this.#came(place, row as Buffer);
+    const isGone = wasThere && !isThere && !isOfUnit;
+    if (isGone && this.#isHollow(headPlaceOf(place))) note(this.#hollow, headPlaceOf(place));
+    // What is only forgotten is news to no member.
+    const isNews = row !== undefined && !this.news.isIdle;
+    if (isNews) this.#tellOf(place);
+  }
+
+  #followKey(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
     const kind = previous === undefined ? 0 : collectionIn(previous);
     const hadElements = kind !== 0;
-    if (hadElements) {
-      if (!isSameLife(previous as Buffer, row)) {
-        this.onEnd(place, kind);
-        note(this.#emptied, place);
-      } else if (coversMore(previous as Buffer, row as Buffer)) note(this.#thinned, place);
+    const goesOn = hadElements && isSameLife(previous as Buffer, row);
+    if (goesOn && coversMore(previous as Buffer, row as Buffer)) note(this.#thinned, place);
+    if (hadElements && !goesOn) {
+      this.onEnd(place, kind);
+      note(this.#emptied, place);
     }
     const hasElements = row !== undefined && collectionIn(row) !== 0;
     if (hasElements && hasNewFill(previous, row)) this.onFill(place);
+    if (hasElements && this.#isAbsorbing && hasSiblings(row)) note(this.#contested, place);
     if (this.collections.isIdle && this.news.isIdle) return;
     // A delete of a later life, which was over before this node heard of it, ends its elements too.
     if (hadElements || hasElements || isDeleted(row)) {
