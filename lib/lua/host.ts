@@ -66,6 +66,8 @@ export interface ScriptRun {
    * script ends before it is asked.
    */
   checkpoint(): void;
+  /** The script has run out of stack or memory, and has not caught this error. */
+  exhausted?(text: string): void;
   /** `redis.log`, with levels from 0 (debug) to 3 (warning). */
   log?(level: number, message: string): void;
   /** `redis.acl_check_cmd`; undefined: there is no such command. Without it all are allowed. */

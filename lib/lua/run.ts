@@ -12,6 +12,9 @@ import { index } from './values/operators.ts';
 import { Table } from './values/table.ts';
 import { first, type Results, type Value } from './values/value.ts';
 
+/** By the text, because a script may catch such an error and raise it again. */
+const exhausted = /(?:^|: )(?:not enough memory|(?:C )?stack overflow)$/;
+
 export function fromBytes(list: readonly Buffer[]): Value[] {
   return list.map((bytes) => textFrom(bytes));
 }
@@ -32,7 +35,9 @@ export function evaluate(
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
     const place = error.origin === undefined ? '' : ` script: ${name}, on ${error.origin}.`;
-    return errorOf(error.value, utf8Of(messageOf(error)) + place);
+    const text = utf8Of(messageOf(error)) + place;
+    if (typeof error.value === 'string' && exhausted.test(error.value)) run.exhausted?.(text);
+    return errorOf(error.value, text);
   }
 }
 

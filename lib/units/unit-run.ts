@@ -242,6 +242,18 @@ class RunningUnit implements Unit {
     this.view.revert(mark);
   }
 
+  attempt<A>(run: () => A): A {
+    const { mark } = this.view;
+    const waiting = this.#committed?.length ?? 0;
+    try {
+      return run();
+    } catch (error) {
+      this.view.revert(mark);
+      this.#committed?.splice(waiting);
+      throw error;
+    }
+  }
+
   onCommit(run: () => void): void {
     this.#committed ??= [];
     this.#committed.push(run);

@@ -1,5 +1,7 @@
 /** Transactions and scripts over a ring of real processes, by the clients that applications use. */
+
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
@@ -124,6 +126,28 @@ describe('units of work over a ring', () => {
       expect(String(await run.catch(String))).to.match(/ran for more than \d+ ms: it was ended/);
     }
     expect(await client.exists('long')).to.equal(0);
+  });
+
+  it('end with nothing done if they run out of stack or memory, unless they catch that', async () => {
+    const client = clientAt(0);
+    const run = (rest: string) =>
+      client.eval(`redis.call('incr', KEYS[1]) ${rest}`, 1, 'greedy').catch(String);
+    const deep = 'local function f() return 1 + f() end';
+    expect(await run(`${deep} f()`)).to.match(/ERR user_script:1: stack overflow script: /);
+    expect(await run(`${deep} coroutine.wrap(f)()`)).to.match(/stack overflow/);
+    expect(await run("string.rep('x', 1e10)")).to.match(/not enough memory/);
+    expect(await client.exists('greedy')).to.equal(0);
+    expect(await run(`${deep} pcall(f) error('another')`)).to.match(/another/);
+    expect(await client.get('greedy')).to.equal('1');
+  });
+
+  it('publish nothing if they are ended inside a transaction', async () => {
+    const subscriber = clientAt(1).duplicate();
+    await subscriber.subscribe('news');
+    const first = once(subscriber, 'message');
+    const ended = "redis.call('publish', 'news', 'never') string.rep('x', 1e10)";
+    await clientAt(0).multi().eval(ended, 0).publish('news', 'behind').exec();
+    expect(await first.finally(() => subscriber.disconnect())).to.deep.equal(['news', 'behind']);
   });
 
   it('count as one rate limiter', async () => {

@@ -1,7 +1,8 @@
 /**
  * A script as a unit of work: its commands see each other's changes, others see all of them at
  * once, and what it lacks is loaded before it runs from the start. It keeps what it has written
- * when it ends with an error, as in Redis; one that takes too long leaves nothing.
+ * when it ends with an error, as in Redis; one that runs out of time, memory or stack leaves
+ * nothing.
  */
 import { isBytes } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
@@ -72,14 +73,9 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
   if (given.isReadOnly && runnable.flags?.has('no-writes') === false) {
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
   }
-  const mark = call.unit?.mark() ?? 0;
-  try {
-    return replyOf(runnable.run(new Run(call, runnable, given)));
-  } catch (error) {
-    // It was ended: another command of the unit may still be answered.
-    call.unit?.revert(mark);
-    throw error;
-  }
+  const run = (): Reply => replyOf(runnable.run(new Run(call, runnable, given)));
+  // If it is ended, the other commands of the unit are still answered.
+  return call.unit === undefined ? run() : call.unit.attempt(run);
 }
 
 /** What a script asks of this node. */
@@ -154,6 +150,10 @@ class Run implements ScriptRun {
     throw new RedisError(
       `ERR the script ran for more than ${limitMs} ms: it was ended, and has changed nothing`,
     );
+  }
+
+  exhausted(text: string): never {
+    throw new RedisError(text);
   }
 
   log(level: number, message: string): void {
