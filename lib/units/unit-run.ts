@@ -93,6 +93,7 @@ export class UnitRun<T> {
     try {
       const value = this.#body(unit);
       if (unit.isVoid) throw notHere;
+      if (unit.failure !== undefined) throw unit.failure;
       const { changed, flushes } = view;
       const isReader = changed.length + flushes.size === 0;
       const drafts = isReader ? view.allDrafts : view.drafts;
@@ -159,6 +160,8 @@ const stepsMax = 2 ** 30;
 class RunningUnit implements Unit {
   readonly view: UnitView;
   readonly nowMs: number;
+  /** Of an attempt that has emptied a database, which cannot be taken back by itself. */
+  failure: unknown;
   readonly #steps: Steps;
   readonly #goesOn: (() => void) | undefined;
   readonly #furthest: number;
@@ -243,13 +246,14 @@ class RunningUnit implements Unit {
   }
 
   attempt<A>(run: () => A): A {
-    const { mark } = this.view;
+    const { mark, flushes } = this.view;
     const waiting = this.#committed?.length ?? 0;
     try {
       return run();
     } catch (error) {
       this.view.revert(mark);
       this.#committed?.splice(waiting);
+      if (this.view.flushes !== flushes) this.failure ??= error;
       throw error;
     }
   }

@@ -65,7 +65,10 @@ export interface Unit {
   /** Forgets what has been written since `mark` was taken: a command that fails leaves nothing. */
   mark(): number;
   revert(mark: number): void;
-  /** If `run` throws, nothing is left of it: no write, and nothing that waits for the commit. */
+  /**
+   * If `run` throws, nothing is left of it: no write, and nothing that waits for the commit. If it
+   * has emptied a database, the whole unit fails for that.
+   */
   attempt<T>(run: () => T): T;
   /** Called when the unit is committed. */
   onCommit(run: () => void): void;

@@ -150,6 +150,15 @@ describe('units of work over a ring', () => {
     expect(await first.finally(() => subscriber.disconnect())).to.deep.equal(['news', 'behind']);
   });
 
+  it('empty no database if they are ended inside a transaction', async () => {
+    const client = clientAt(0);
+    await client.set('stays', 1);
+    const ended = "redis.call('flushdb') string.rep('x', 1e10)";
+    const answer = await client.multi().incr('stays').eval(ended, 0).exec().catch(String);
+    expect(answer).to.match(/not enough memory/);
+    expect(await client.get('stays')).to.equal('1');
+  });
+
   it('count as one rate limiter', async () => {
     const limiters = [0, 1, 2].map((at) => {
       return new RateLimiterRedis({ storeClient: clientAt(at), points: 5, duration: 60 });
