@@ -49,7 +49,7 @@ const { values } = parseOptions(import.meta.url, {
 /** Large values all over the keys: the most that can be put off. */
 const sustainedOnly = '^SET 1024 B (P=16|.*/s) node$';
 /** A ring for what is compared with its own SET and INCR. */
-const commandsOnly = ' (node|redis)$|^(SET|INCR|HSET|script of 30 INCR) P=\\d+ ring$';
+const commandsOnly = ' (node|redis)$|^(SET|INCR|HSET|30 INCR in Lua) P=\\d+ ring$';
 const defaultOver = 'redis';
 
 const nodes = above0('nodes', values.nodes);

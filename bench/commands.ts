@@ -5,8 +5,8 @@ import type { Workload } from './workloads.ts';
 
 const value = 'x'.repeat(20);
 const keysCount = 10_000;
-/** More than a node takes out in a measurement of two seconds; Redis ends sooner. */
-const queueLength = 400_000;
+/** More than a node takes out in a second; Redis ends sooner. */
+const queueLength = 150_000;
 
 /** As rate-limiter-flexible counts a request. */
 const limiter = `redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
@@ -68,9 +68,9 @@ export const commandWorkloads: readonly Workload[] = [
   adding('RPUSH', rpush),
   taking(['LPOP', 'it'], rpush),
   reading('LRANGE of 100', ['LRANGE', 'it', '0', '99'], rpush, 100),
-  existing('ZADD', zadd),
+  existing('ZADD INCR', ['ZADD', 'it', 'INCR', '7919', `member:${n}`]),
   taking(['ZPOPMIN', 'it'], zadd),
   script('rate limiter', limiter, `limit:${n}`, '1', '600'),
-  script('script of 30 INCR', thirtyCalls, `count:${n}`),
+  script('30 INCR in Lua', thirtyCalls, `count:${n}`),
   workload('MULTI of 3 SET', [['MULTI'], ...sets, ['EXEC']]),
 ];
