@@ -4,7 +4,13 @@ import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { errorCodes } from '../../lib/commands/error-codes.ts';
 import { directives } from '../../lib/config/directives.ts';
 import { unkeptDirectives } from '../../lib/config/redis-directives.ts';
-import { faultSection, headlineSection, monthsSection, speedSection } from './measured-tables.ts';
+import {
+  commandSpeedSection,
+  faultSection,
+  headlineSection,
+  monthsSection,
+  speedSection,
+} from './measured-tables.ts';
 
 /** In the order of the page; the type makes sure that no group is left out. */
 const titles: Readonly<Record<Exclude<CommandGroup, 'dynamo'>, string>> = {
@@ -121,6 +127,7 @@ export const sections: readonly Section[] = [
   { name: 'faults', page: 'docs/reliability.md', make: faultSection },
   { name: 'months', page: 'docs/reliability.md', make: monthsSection },
   { name: 'speed', page: 'docs/performance.md', make: speedSection },
+  { name: 'command-speed', page: 'docs/performance.md', make: commandSpeedSection },
   { name: 'headline', page: 'README.md', make: headlineSection },
 ];
 
