@@ -81,32 +81,19 @@ export function speedSection(): string {
   );
 }
 
-/** From `npm run bench -- --commands --report`: one node over Redis, and a ring beside itself. */
+/** One node over Redis, from `npm run bench -- --commands --report`. */
 export function commandSpeedSection(): string {
   const { titles, rows } = readReport('commands.md');
-  const paces = ['P=1', 'P=16'];
-  const figures = (name: string, server: string, title: string): readonly string[] =>
-    paces.map((pace) => {
-      const row = rows.find((cells) => cells[0] === `${name} ${pace}` && cells[1] === server);
-      return row?.[titles.indexOf(title)] ?? '';
-    });
-  const inRing = (name: string, over: string): readonly string[] => {
-    const others = figures(over, 'ring', 'ops/s');
-    const shares = figures(name, 'ring', 'ops/s').map(
-      (own, at) => Number(own) / Number(others[at]),
-    );
-    return [`ring of three: ${name}, over its ${over}`, ...shares.map((one) => one.toFixed(2))];
+  const ratioOf = (title: string): string => {
+    const row = rows.find((cells) => cells[0] === title && cells[1] === 'node');
+    return row?.[titles.indexOf('x ops/s')] ?? '';
   };
   const names = new Set(rows.map(([name = '']) => name.replace(/ P=\d+$/, '')));
   // It is there for the ring; that of one node stands in `speedSection`.
   names.delete('SET');
   return tableOf(
     ['', 'one at a time', '16 at once'],
-    [
-      ...[...names].map((name) => [name, ...figures(name, 'node', 'x ops/s')]),
-      inRing('HSET', 'SET'),
-      inRing('30 INCR in Lua', 'INCR'),
-    ],
+    [...names].map((name) => [name, ratioOf(`${name} P=1`), ratioOf(`${name} P=16`)]),
   );
 }
 
