@@ -54,7 +54,7 @@ export class Fence {
   }
 
   removeBallast(): Promise<void> {
-    return this.#files.remove(ballastName);
+    return this.#files.release(ballastName);
   }
 
   /** `error`: why no more writes are possible. */

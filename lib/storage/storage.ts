@@ -119,8 +119,13 @@ export interface SmallFiles {
   remove(name: string): Promise<void>;
   /** How much room is left on the disk. */
   freeBytes(): Promise<number>;
-  /** Makes `name` occupy `bytes` of the disk; fails with `full` if they do not fit. */
+  /**
+   * Makes `name` occupy `bytes` of the disk, and the places of some files; fails with `full` if
+   * they do not fit.
+   */
   reserve(name: string, bytes: number): Promise<void>;
+  /** Gives back what `reserve` has taken, if anything. */
+  release(name: string): Promise<void>;
   /** Creates an empty file, replacing one of that name. */
   create(name: string): Promise<LogFile>;
 }

@@ -98,6 +98,10 @@ export class SimFiles implements SmallFiles {
     this.#files.set(name, { bytes: Buffer.alloc(0), reservedBytes: bytes });
   }
 
+  release(name: string): Promise<void> {
+    return this.remove(name);
+  }
+
   async create(name: string): Promise<LogFile> {
     await this.write(name, Buffer.alloc(0), false);
     const log: SimLog = { appended: [], synced: 0, inFlight: undefined };

@@ -30,6 +30,13 @@ async function fillUp(path: string): Promise<void> {
   expect(failure).to.include({ code: 'ENOSPC' });
 }
 
+/** Makes empty files until the disk holds no more. */
+async function takeAllFiles(folder: string): Promise<void> {
+  const isMade = (index: number): Promise<boolean> =>
+    failureOf(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
+  for (let index = 0; await isMade(index); index += 1);
+}
+
 describe('a store on a disk that fills up', () => {
   let directory = '';
 
@@ -113,9 +120,7 @@ describe('a store on a disk that fills up', () => {
     await writer.write('kept', 'v');
     const others = join(directory, 'others');
     await mkdir(others);
-    const isMade = (index: number): Promise<boolean> =>
-      failureOf(writeFile(join(others, `${index}`), '')).then((error) => error === undefined);
-    for (let index = 0; await isMade(index); index += 1);
+    await takeAllFiles(others);
     const refusal = log.line(/no \w+ are possible yet/);
     const value = 'v'.repeat(1024 * 1024);
     while (store.state !== 'fenced') await failureOf(writer.write('big', value));
@@ -124,6 +129,32 @@ describe('a store on a disk that fills up', () => {
     await rm(others, { recursive: true });
     await lifted;
     await writer.write('late', 'v');
+    await store.close();
+  });
+
+  it('serves reads after a restart on a disk that can hold no more files', async () => {
+    const lifted = new Deferred<void>();
+    const start = async (): Promise<Store> => {
+      const engine = new LevelStorage(join(directory, 'data'), system);
+      const store = new Store(new BufferedStorage(engine, system), system, {
+        ...storeOptions,
+        onReopened: () => lifted.settle(),
+      });
+      await store.open();
+      return store;
+    };
+    let store = await start();
+    await new Writer(store, system).write('kept', 'v');
+    const others = join(directory, 'others');
+    await mkdir(others);
+    await store.close();
+    await takeAllFiles(others);
+    store = await start();
+    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    await rm(others, { recursive: true });
+    await lifted;
+    await new Writer(store, system).write('late', 'v');
+    expect(store.lostRecords).to.equal(0);
     await store.close();
   });
 

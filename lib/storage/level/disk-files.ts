@@ -6,6 +6,7 @@
 import { fdatasync, fsync, write, writeSync } from 'node:fs';
 import {
   type FileHandle,
+  mkdir,
   open,
   readdir,
   readFile,
@@ -13,6 +14,7 @@ import {
   rm,
   stat,
   statfs,
+  writeFile,
 } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -29,6 +31,8 @@ const zeros = Buffer.alloc(1024 * 1024);
 const statBlockBytes = 512;
 /** More than the engine makes while it opens. A disk has no room once it can hold no more files. */
 const filesOfOpening = 32;
+/** Enough for an opening for reads. */
+const spareFiles = 12;
 
 export class DiskFiles implements SmallFiles {
   readonly #directory: string;
@@ -118,6 +122,7 @@ export class DiskFiles implements SmallFiles {
 
   async reserve(name: string, bytes: number): Promise<void> {
     const path = join(this.#directory, name);
+    await this.#reserveFiles(spareFilesOf(path));
     try {
       const present = await unlessAbsent(stat(path), undefined);
       if (present?.size === bytes && present.blocks * statBlockBytes >= bytes) return;
@@ -134,6 +139,28 @@ export class DiskFiles implements SmallFiles {
     }
   }
 
+  /** Those that were made stay if the next one fails. */
+  async #reserveFiles(folder: string): Promise<void> {
+    try {
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      const present = (await readdir(folder)).length;
+      for (let count = present; count < spareFiles; count += 1) {
+        await writeFile(join(folder, `${count}`), '', { mode: 0o600 });
+      }
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  async release(name: string): Promise<void> {
+    try {
+      await rm(spareFilesOf(join(this.#directory, name)), { recursive: true, force: true });
+    } catch (error) {
+      throw storeError(error);
+    }
+    await this.remove(name);
+  }
+
   async create(name: string): Promise<LogFile> {
     try {
       const file = await open(join(this.#directory, name), 'w', 0o600);
@@ -142,6 +169,11 @@ export class DiskFiles implements SmallFiles {
       throw storeError(error);
     }
   }
+}
+
+/** A folder of empty files beside a reserve: a disk may run out of files before it does of bytes. */
+function spareFilesOf(path: string): string {
+  return `${path}-files`;
 }
 
 /** When writing a file of this directory was last slow. */
