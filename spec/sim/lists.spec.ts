@@ -42,8 +42,7 @@ describe('a list in a simulated ring', () => {
   });
 
   for (const loss of ['drop', 'flipBit'] as const) {
-    for (const isCutOff of [false, true]) {
-      const where = isCutOff ? 'that is cut off' : 'beside the others';
+    for (const where of ['beside the others', 'that is cut off', 'that starts cut off'] as const) {
       it(`is not ended by an owner ${where} whose disk has lost its items (${loss})`, async () => {
         const ring = await new SimRing(43, { nodes: 3, directives }).found();
         const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
@@ -51,20 +50,28 @@ describe('a list in a simulated ring', () => {
           await ring.run(0, 'RPUSH', key, 'needed', 'done');
           await ring.run(0, 'RPOP', key);
         }
+        const others = Array.from({ length: 4000 }, (_, at) => [`{other}${at}`, 'v']);
+        if (where === 'that starts cut off') await ring.run(0, 'MSET', ...others.flat());
         await ring.time.advance(500);
         ring.crash(0, 'process');
         const { disk } = ring.at(0);
         const lost = [...disk.rows].filter(([, row]) => row.includes('needed'));
         expect(lost).to.have.length(keys.length);
         for (const [name] of lost) disk[loss]((key) => key.toString('latin1') === name);
+        let mend = where === 'that starts cut off' ? ring.split() : () => {};
+        // With many keys on a slow disk, clients come before the check has found the loss.
+        if (where === 'that starts cut off') disk.slowness = 200;
         await ring.time.run(ring.start(0));
-        const mend = isCutOff ? ring.split() : () => {};
-        if (isCutOff) await ring.time.advance(15_000);
+        if (where === 'that is cut off') {
+          mend = ring.split();
+          await ring.time.advance(15_000);
+        }
         const told: unknown[] = [];
         for (const key of keys) told.push(await ring.run(0, 'RPUSH', key, 'new'));
         mend();
+        disk.slowness = 1;
         for (const [at, key] of keys.entries()) {
-          if (!isCutOff) expect(told[at], key).to.equal(2);
+          if (where === 'beside the others') expect(told[at], key).to.equal(2);
           const items = typeof told[at] === 'number' ? ['needed', 'new'] : ['needed'];
           expect(await agreedList(ring, key), `${key}: ${told[at]}`).to.deep.equal(items);
         }

@@ -19,13 +19,8 @@ export class Damage {
     return this.#store.lostRecords + this.#store.corruptRecords;
   }
 
-  /** Some was found, and is not mended yet. */
-  get isKnown(): boolean {
-    return this.count > this.mendedCount;
-  }
-
-  /** The same, or the check after the start may still find some. */
+  /** Some was found and is not mended yet, or the check after the start may still find some. */
   get isPossible(): boolean {
-    return this.#store.verified.pending || this.isKnown;
+    return this.#store.verified.pending || this.count > this.mendedCount;
   }
 }

@@ -63,7 +63,7 @@ export class ElementReads {
     const isLarge = replica.elements.collections.countOf(head) >= largeMin;
     const ready = ring.ownersOf(head.slot).filter((owner) => !isLarge || ring.acts(owner));
     const wanted = Math.max(least, Math.min(r, ready.length));
-    const isDoubtful = damage.isKnown && ring.ownersOf(head.slot).length > 1;
+    const isDoubtful = damage.isPossible && ring.ownersOf(head.slot).length > 1;
     const needed = Math.max(wanted - 1, source === ring.self && !isDoubtful ? 0 : 1);
     if (needed <= 0) return true;
     const done = new Deferred<boolean>();
