@@ -115,4 +115,33 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'C10',
+    why: 'the actor of elements outlives a crash: a delete covers what its node has forgotten',
+    only: 'amnesia',
+    edits: [
+      {
+        file: 'lib/records/actor-rule.ts',
+        find: '    return { actor: this.#actors.epoch, mine: noActors };',
+        replace: '    return { actor: 7, mine: noActors };',
+      },
+    ],
+  },
+  {
+    name: 'C11',
+    why: 'a node goes on as before after its disk has lost rows of elements',
+    only: 'amnesia',
+    edits: [
+      {
+        file: 'lib/coordinator/reads/element-reads.ts',
+        find: 'const isDoubtful = damage.isPossible &&',
+        replace: 'const isDoubtful = false &&',
+      },
+      {
+        file: 'lib/replica/replica.ts',
+        find: 'damaged: () => this.actors.renew(),',
+        replace: 'damaged: () => undefined,',
+      },
+    ],
+  },
 ];

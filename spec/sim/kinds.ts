@@ -1,4 +1,5 @@
 /** The kinds of runs that a campaign may be limited to, and what a seed means in each. */
+import { simulateAmnesia } from './amnesia.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateLinear } from './linear.ts';
 import { linearPlanOf, type Trouble, troubleOf, troubles } from './linear-plan.ts';
@@ -13,6 +14,7 @@ import { simulateTransfers } from './transfers.ts';
 type LinearKind = 'linear' | `linear-${Trouble}`;
 /** Runs with plans of their own, in which each seed is another one. */
 const errands = {
+  amnesia: simulateAmnesia,
   carts: simulateCarts,
   queues: simulateQueues,
   sessions: simulateSessions,
