@@ -171,7 +171,7 @@ export class DiskFiles implements SmallFiles {
   }
 }
 
-/** A folder of empty files beside a reserve: a disk may run out of files before it does of bytes. */
+/** A folder of empty files beside a reserve: a disk may run out of files before bytes. */
 function spareFilesOf(path: string): string {
   return `${path}-files`;
 }
