@@ -5,7 +5,7 @@
  * Expiry: `set` replaces it (unless KEEPTTL), all other changes of bytes keep it, `expire` and
  * `persist` change nothing else. A value without expiry counts as infinite under GT and LT.
  */
-import { emptyBytes } from '../base/bytes.ts';
+import { brieflyFrom, emptyBytes } from '../base/bytes.ts';
 import { notAnInteger } from '../base/errors.ts';
 import { fitsInt64, parseInt64 } from './integers.ts';
 import { addLongDoubles, formatLongDouble, parseLongDouble } from './long-double.ts';
@@ -81,7 +81,7 @@ const rules: Rules = {
     const value = parseInt64(current?.bytes ?? zeroText);
     if (value === undefined) return noInteger;
     const sum = value + by;
-    return fitsInt64(sum) ? changed(current, Buffer.from(sum.toString())) : overflow;
+    return fitsInt64(sum) ? changed(current, brieflyFrom(sum.toString())) : overflow;
   },
 
   'increment-float'({ by }, { current }) {
