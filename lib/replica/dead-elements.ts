@@ -8,6 +8,7 @@
  * removed them, would bring back those of an owner that has not.
  */
 import { StoreError } from '../base/errors.ts';
+import type { Later } from '../base/later.ts';
 import type { VersionVector } from '../causal/record.ts';
 import { wallMsOf } from '../causal/stamp-clock.ts';
 import { join, nothingSeen } from '../causal/version-vector.ts';
@@ -17,7 +18,10 @@ import { type Place, placeOfStorageKey } from '../records/place.ts';
 import { isDead, versionVectorIn } from '../records/stored-record.ts';
 import type { System } from '../runtime/ports.ts';
 import { crateRange, elementRange, fillOf, isCrate } from '../storage/element-keys.ts';
+import type { Put } from '../storage/storage.ts';
 import type { Store } from '../storage/store.ts';
+import { largeMin } from './collections/found-keys.ts';
+import { LongRemovals } from './long-removals.ts';
 import type { Replica } from './replica.ts';
 import { pagesOf } from './rows/row-pages.ts';
 
@@ -27,11 +31,17 @@ const pageRows = 250;
 /** How often to look for crates that were left, and how old those are. Copies take seconds. */
 const leftMs = 3_600_000;
 
+/** What a removal has come to. `unfinished`: it has not looked at all rows. */
+type Outcome = 'empty' | 'others' | 'unfinished';
+
 export class DeadElements {
   readonly #replica: Replica;
   readonly #store: Store;
   readonly #system: System;
   readonly #isAlone: () => boolean;
+  readonly #long: LongRemovals;
+  /** Keys in which a long removal has left elements. */
+  readonly #withOthers: Place[] = [];
   /** Since the start. */
   removed = 0;
   #leftAtMs = 0;
@@ -41,6 +51,14 @@ export class DeadElements {
     this.#replica = replica;
     this.#store = store;
     this.#system = system;
+    this.#long = new LongRemovals(replica.background, async (head, goesOn) => {
+      if ((await this.#removeWhile(head, goesOn)) === 'others') this.#withOthers.push(head);
+    });
+  }
+
+  /** Ends what `removeAll` has left running. */
+  stop(): Promise<void> {
+    return this.#long.stop();
   }
 
   /**
@@ -51,8 +69,11 @@ export class DeadElements {
     const { elements } = this.#replica;
     for (const head of elements.takeEmptied()) {
       if (isStopped()) return;
-      if (!(await this.removeOf(head)) && !elements.shows(head)) found(head);
+      const outcome = await this.#removeFirst(head);
+      if (outcome === 'unfinished') this.#long.add(head);
+      else if (outcome === 'others' && !elements.shows(head)) found(head);
     }
+    for (const head of this.#withOthers.splice(0)) if (!elements.shows(head)) found(head);
     for (const head of elements.takeHollow()) found(head);
     for (const head of elements.takeThinned()) {
       if (isStopped()) return;
@@ -87,15 +108,44 @@ export class DeadElements {
     }
   }
 
-  /** Removes the dead elements of a key. False: it has others. */
+  /**
+   * Removes the dead elements of a key. False: it has others, or so many that `removeAll` goes on
+   * with them.
+   */
   async removeOf(head: Place): Promise<boolean> {
-    if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return true;
-    let isEmpty = true;
+    const outcome = await this.#removeFirst(head);
+    if (outcome === 'unfinished') this.#replica.elements.noteEmptied(head);
+    return outcome === 'empty';
+  }
+
+  /** Looks at as many rows as take a moment. */
+  #removeFirst(head: Place): Promise<Outcome> {
+    let pages = 0;
+    return this.#removeWhile(head, () => {
+      pages += 1;
+      return pages * pageRows < largeMin;
+    });
+  }
+
+  /** `goesOn` is asked between two pages. */
+  async #removeWhile(head: Place, goesOn: () => Later<boolean>): Promise<Outcome> {
+    if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';
+    let outcome: Outcome = 'empty';
     for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
-      const places = page.map(({ key }) => placeOfStorageKey(key));
-      if ((await this.#remove(head, places)) < places.length) isEmpty = false;
+      const places = this.#mayBeOver(head, page).map(({ key }) => placeOfStorageKey(key));
+      const gone = places.length === 0 ? 0 : await this.#remove(head, places);
+      if (gone < page.length) outcome = 'others';
+      if (page.length === pageRows && !(await goesOn())) return 'unfinished';
     }
-    return isEmpty;
+    return outcome;
+  }
+
+  /** Without the rows that live as they were read: those need not be read once more. */
+  #mayBeOver(head: Place, page: readonly Put[]): readonly Put[] {
+    const row = this.#replica.rows.find(head);
+    if (row === undefined || row.length === 0) return page;
+    if (isDead(row, this.#system.clock.wallMs())) return page;
+    return page.filter(({ key, value }) => !this.#store.sound(key, value) || covers(row, value));
   }
 
   /**

@@ -9,9 +9,13 @@ import { pagesOf } from './rows/row-pages.ts';
 /** How many rows are looked at together. */
 const pageRows = 256;
 
+/** So many pages take a moment; the others wait for the pauses that clients leave. */
+const promptPages = 20;
+
 /**
- * False if it was stopped before the end. `isAlone`: no other node can mend what is corrupt, so
- * that goes as well.
+ * False if it was stopped before the end. It stops giving way to clients once another flush has
+ * come, or the disk would fill up. `isAlone`: no other node can mend what is corrupt, so that goes
+ * as well.
  */
 export async function removeFlushed(
   replica: Replica,
@@ -19,7 +23,12 @@ export async function removeFlushed(
   isAlone: boolean,
   isStopped: () => boolean,
 ): Promise<boolean> {
+  const { flushed } = replica;
+  let pages = 0;
   for await (const rows of pagesOf(store, { ...dataRange(), keysOnly: true }, pageRows)) {
+    pages += 1;
+    if (pages > promptPages && !replica.flushed.isAheadOf(flushed))
+      await replica.background.slice();
     if (isStopped()) return false;
     await Promise.all(rows.map(({ key }) => removeIfFlushed(replica, key, isAlone)));
   }

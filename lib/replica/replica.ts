@@ -53,7 +53,7 @@ import { Upkeep } from './upkeep.ts';
 export interface ReplicaOptions extends RowsOptions {
   readonly databases: number;
   readonly foundKeys: FoundKeys;
-  readonly background: Pick<AdmissionController, 'giveWayTo'>;
+  readonly background: Pick<AdmissionController, 'giveWayTo' | 'slice'>;
 }
 
 export interface Decision<T> {
@@ -73,6 +73,7 @@ export class Replica {
   readonly #system: System;
   readonly #flushes: Flushes;
   readonly #follower: RecordFollower | undefined;
+  readonly background: ReplicaOptions['background'];
   readonly actors: ActorRule;
   /** Shared with the hints for other nodes, which are stored in the same way. */
   readonly rows: Rows;
@@ -92,6 +93,7 @@ export class Replica {
   constructor(store: Store, system: System, clock: StampClock, options: ReplicaOptions) {
     const { databases, follower, slotCounts } = options;
     this.#system = system;
+    this.background = options.background;
     this.actors = new ActorRule(system.random);
     this.crowded = new CrowdedRecords(system.clock);
     this.#forgotten = new ForgottenActors(system.clock);
@@ -312,6 +314,9 @@ export class Replica {
   }
 
   #merge(place: Place, { row, pending, corrupt }: Found, incoming: Record): Step<Record> {
+    // Another owner has not removed its row yet; here it would only be removed once more.
+    const isNew = row === undefined && corrupt === undefined;
+    if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
     const current = this.#changes.current(place, row);
     const shown = withoutFlushed(incoming, this.flushed.of(place.db));
     const brought = this.#forgotten.takeOut(place, shown);

@@ -50,6 +50,7 @@ export class Sweeper {
   #timer: Timer | undefined;
   #expiring: Promise<void> | undefined;
   #cleaning: Promise<void> | undefined;
+  #reclaiming: Promise<void> | undefined;
   #stopped = false;
   #deadAtMs = Number.NEGATIVE_INFINITY;
   #revivedAtMs = Number.NEGATIVE_INFINITY;
@@ -90,13 +91,17 @@ export class Sweeper {
       this.#cleaning ??= this.#unlessRefused(() => this.#clean()).finally(() => {
         this.#cleaning = undefined;
       });
+      if (!this.#replica.flushed.isAheadOf(this.#reclaimed)) return;
+      this.#reclaiming ??= this.#unlessRefused(() => this.#reclaim()).finally(() => {
+        this.#reclaiming = undefined;
+      });
     });
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    await Promise.all([this.#expiring, this.#cleaning]);
+    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.#dead.stop()]);
   }
 
   /** While the storage refuses, the agendas stay as they are. */
@@ -123,14 +128,13 @@ export class Sweeper {
     );
     await this.#forgetDead();
     await this.#revive();
-    await this.#reclaim();
-    if (this.#replica.rows.isFilterWorn && this.#store.state === 'ok') this.#store.recount();
+    const isWorn = this.#reclaiming === undefined && this.#replica.rows.isFilterWorn;
+    if (isWorn && this.#store.state === 'ok') this.#store.recount();
   }
 
   /** Removes what flushes have hidden; a restart begins anew if this was not finished. */
   async #reclaim(): Promise<void> {
     const { flushed } = this.#replica;
-    if (!flushed.isAheadOf(this.#reclaimed)) return;
     const isAlone = this.#options.isAlone();
     const isDone = await removeFlushed(this.#replica, this.#store, isAlone, () => this.#stopped);
     if (!isDone) return;

@@ -45,6 +45,8 @@ export function setting(text: string, expireAtMs = 0): (current: Current) => Dec
 export class ReplicaRig {
   readonly time: VirtualTime;
   readonly disk: SimStorage;
+  /** What paced work of the replica waits for. */
+  slice = (): Promise<void> => Promise.resolve();
   quotaBytes = Number.POSITIVE_INFINITY;
   /** What was logged for people to see: the message and its fields. */
   readonly warnings: (readonly [string, object | undefined])[] = [];
@@ -150,7 +152,7 @@ export class ReplicaRig {
     const replica = new Replica(store, system, clock, {
       databases,
       cacheBytes: 2 ** 20,
-      background: { giveWayTo: () => undefined },
+      background: { giveWayTo: () => undefined, slice: () => this.slice() },
       filter,
       follower: trees,
       slotCounts,

@@ -95,8 +95,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replica/dead-elements.ts',
-        find: 'if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return true;',
-        replace: 'if (head !== undefined) return true;',
+        find: "if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';",
+        replace: "if (head !== undefined) return 'empty';",
       },
     ],
   },

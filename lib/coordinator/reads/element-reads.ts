@@ -7,7 +7,7 @@
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { Record } from '../../causal/record.ts';
-import { decodeRecord } from '../../causal/record-codec.ts';
+import { decodeRecord, decodeVersionVector } from '../../causal/record-codec.ts';
 import { withoutFlushed } from '../../causal/visible.ts';
 import { type Place, placeOfStorageKey } from '../../records/place.ts';
 import { recordIn } from '../../records/stored-record.ts';
@@ -211,11 +211,14 @@ export class ElementReads {
 
   /** `elements`: a page of all, in their order. */
   async #mergeUnlike(from: string, head: Place, elements: Elements): Promise<void> {
-    const isKnown = elements.every(({ element, record }) => {
-      return this.#holds(placeOfElementKey(head, element), record);
+    const { replica, store } = this.#parts;
+    // After a delete the member may still have a million rows that count for nothing.
+    const unknown = elements.filter(({ element, record }) => {
+      const place = placeOfElementKey(head, element);
+      const isDead = replica.elements.isCovered(place, decodeVersionVector(record, 0));
+      return !isDead && !this.#holds(place, record);
     });
-    if (isKnown) return;
-    await this.#merge(from, head, await unlikeElements(this.#parts.store, head, elements));
+    await this.#merge(from, head, await unlikeElements(store, head, unknown));
   }
 
   /** What a member holds is news to all others, but not to this node. */

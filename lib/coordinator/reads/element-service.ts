@@ -4,10 +4,12 @@ import { isSame } from '../../base/keyed-hash.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { encodeRecord } from '../../causal/record-codec.ts';
 import { withoutFlushed } from '../../causal/visible.ts';
+import { covers } from '../../records/head-row.ts';
 import { type Place, placeOfStorageKey } from '../../records/place.ts';
 import { readRecord, recordIn } from '../../records/stored-record.ts';
 import { elementRange } from '../../storage/element-keys.ts';
 import { justAbove } from '../../storage/keys.ts';
+import type { Put } from '../../storage/storage.ts';
 import type { PeerId } from '../../transport/transport.ts';
 import type { Parts } from '../common/parts.ts';
 import {
@@ -20,6 +22,8 @@ import {
 
 const pageBytes = 512 * 1024;
 const pageRows = 500;
+/** So often rows are read for one page, however few of them are sent. */
+const readsMax = 100;
 
 type ServiceParts = Pick<Parts, 'replica' | 'store' | 'trees'>;
 
@@ -86,12 +90,12 @@ export class ElementService {
     const elements: { element: Buffer; record: Buffer }[] = [];
     let bytes = 0;
     try {
-      while (bytes < pageBytes) {
+      for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
         const rows = await cursor.next(pageRows);
         if (rows.length === 0) return { hasMore: false, elements };
-        for (const { key, value } of rows) {
-          // A damaged row is mended by comparing copies.
-          if (!store.sound(key, value)) continue;
+        // A damaged row is mended by comparing copies.
+        const sound = rows.filter(({ key, value }) => store.sound(key, value));
+        for (const { key, value } of this.#withoutDead(head, sound)) {
           const element = key.subarray(head.storageKey.length);
           elements.push({ element, record: recordUnder(replica.flushed.of(head.db), value) });
           bytes += key.length + value.length;
@@ -101,6 +105,16 @@ export class ElementService {
     } finally {
       await cursor.close();
     }
+  }
+
+  /**
+   * Leaves out what the key covers, as if it were removed already. The last row stays: the next
+   * page is asked for behind it.
+   */
+  #withoutDead(head: Place, rows: readonly Put[]): readonly Put[] {
+    const row = this.#parts.replica.glance(head);
+    if (row === undefined || row.length === 0) return rows;
+    return rows.filter(({ value }, at) => at === rows.length - 1 || !covers(row, value));
   }
 }
 

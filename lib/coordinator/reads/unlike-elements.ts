@@ -10,9 +10,9 @@ type Elements = ElementsPage['elements'];
 const rowsAtOnce = 1000;
 
 /**
- * Those of these elements that this node does not hold in the same state on its disk. They follow
- * one another in the order of the storage, without a gap: so one pass over a range is enough, and
- * a million equal ones cost no search each.
+ * Those of these elements that this node does not hold in the same state on its disk. They are of
+ * one page, in the order of the storage: so one pass over a range is enough, and a million equal
+ * ones cost no search each.
  */
 export async function unlikeElements(
   store: Store,

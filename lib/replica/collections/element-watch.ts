@@ -5,7 +5,8 @@
  */
 import { textIn } from '../../base/bytes.ts';
 import { nothing } from '../../base/later.ts';
-import { compareVersions } from '../../causal/version-vector.ts';
+import type { VersionVector } from '../../causal/record.ts';
+import { compareVersions, covered } from '../../causal/version-vector.ts';
 import { isNamed } from '../../records/fills.ts';
 import {
   collectionIn,
@@ -16,7 +17,7 @@ import {
   isSameLife,
 } from '../../records/head-row.ts';
 import { headPlaceOf, lastingPlace, type Place } from '../../records/place.ts';
-import { isAlive, readStanding } from '../../records/stored-record.ts';
+import { isAlive, readStanding, versionVectorIn } from '../../records/stored-record.ts';
 import type { Random } from '../../runtime/ports.ts';
 import { elementKinds, isCrate } from '../../storage/element-keys.ts';
 import type { Store } from '../../storage/store.ts';
@@ -147,6 +148,17 @@ export class ElementWatch {
   /** Whether the key has a collection, expired or not; false if that is not in memory. */
   shows(head: Place): boolean {
     return this.#shownRow(head) !== undefined;
+  }
+
+  /**
+   * Whether this is an element whose key, as it is committed, has seen all of these writes. False
+   * if the key is not in memory.
+   */
+  isCovered(place: Place, vv: VersionVector): boolean {
+    const row = place.isElement ? this.#options.glance(headPlaceOf(place)) : undefined;
+    if (row === undefined || row.length === 0) return false;
+    const seen = versionVectorIn(row);
+    return vv.every((dot) => covered(seen, dot));
   }
 
   #shownRow(head: Place): Buffer | undefined {

@@ -1,0 +1,60 @@
+/**
+ * Keys with so many dead elements that removing their rows takes seconds. They are worked off one
+ * after the other, in the pauses that clients leave. Where keys come faster than that, the work
+ * stops giving way, or the disk would fill up.
+ */
+import { StoreError } from '../base/errors.ts';
+import { lastingPlace, type Place } from '../records/place.ts';
+import type { Background } from '../runtime/admission-controller.ts';
+
+/** With more keys in line the work goes on at full speed. */
+const pacedMax = 2;
+
+/** Removes rows of a key for as long as `goesOn`, which it asks between its steps, is true. */
+export type Remove = (head: Place, goesOn: () => Promise<boolean>) => Promise<void>;
+
+export class LongRemovals {
+  readonly #background: Background;
+  readonly #remove: Remove;
+  /** By the ids of the keys. */
+  readonly #waiting = new Map<string, Place>();
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(background: Background, remove: Remove) {
+    this.#background = background;
+    this.#remove = remove;
+  }
+
+  /** A key whose removal is under way has another one afterwards. */
+  add(head: Place): void {
+    if (this.#isStopped) return;
+    this.#waiting.set(head.id, lastingPlace(head));
+    this.#running ??= this.#removeAll();
+  }
+
+  /** Settles when nothing is under way. The check after the next start finds what is left. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#waiting.clear();
+    await this.#running;
+  }
+
+  async #removeAll(): Promise<void> {
+    for (const [id, head] of this.#waiting) {
+      this.#waiting.delete(id);
+      try {
+        await this.#remove(head, () => this.#goesOn());
+      } catch (error) {
+        // The rows go when the key is forgotten.
+        if (!(error instanceof StoreError)) throw error;
+      }
+    }
+    this.#running = undefined;
+  }
+
+  async #goesOn(): Promise<boolean> {
+    if (this.#waiting.size <= pacedMax) await this.#background.slice();
+    return !this.#isStopped;
+  }
+}
