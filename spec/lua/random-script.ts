@@ -231,7 +231,7 @@ class Writer {
       case 8:
         return `table.remove(t${dice.pick(['', ', 1', ', n'])})`;
       case 9:
-        return `table.sort(t${dice.pick(['', ', function(a, b) return a > b end', ', function(a, b) return tostring(a) < tostring(b) end'])})`;
+        return `table.sort(t${dice.pick(['', ', function(a, b) return a > b end', ', function(a, b) return show(a, 2) < show(b, 2) end'])})`;
       case 10:
         return `local ok, e = pcall(function() ${body} error(${dice.pick(['s', 'n', '"x", 0', '"x", 2'])}) end) x = e`;
       case 11:
