@@ -34,6 +34,7 @@ import { QuorumRead } from './reads/quorum-read.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { ceased, timesAnew } from './succession/succession.ts';
+import type { Cohort } from './succession/under-way.ts';
 import { BundledForwards } from './writes/bundled-forwards.ts';
 import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
 import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
@@ -55,6 +56,8 @@ interface Attempt {
   readonly mayBeginAnew: boolean;
   /** When the request came, by the monotonic clock. */
   readonly sinceMs: number;
+  /** See `ForwardPlan`. */
+  readonly cohort?: Cohort | undefined;
 }
 
 type StartWrite<T> = (attempt: Attempt) => Later<T>;
@@ -143,13 +146,15 @@ export class RingCoordinator implements Coordinator {
     if (throttle.isFull && !isAnew) {
       return throttle.room(place.slot).then(() => this.#runLater(place, start, sinceMs, timesLeft));
     }
+    const cohort = this.#parts.underWay.current;
     const now = (): Later<T> => {
       const mayBeginAnew = timesLeft > 0 && !isCoordinatedHere(this.#parts, place);
-      return start({ sinceMs, mayBeginAnew });
+      return start({ sinceMs, mayBeginAnew, cohort });
     };
     const begin = (): Later<T> => {
       const returning = isAnew ? undefined : this.#sent.returning;
-      return returning === undefined ? now() : this.#inTime(returning, sinceMs).then(now);
+      if (returning === undefined) return now();
+      return cohort.unroutedUntil(this.#inTime(returning, sinceMs)).then(now);
     };
     const { slot } = place;
     const written = isAnew ? throttle.runAgain(slot, begin) : throttle.run(slot, begin);

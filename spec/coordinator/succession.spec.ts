@@ -85,6 +85,7 @@ async function members(
       isRemote: () => turn.remote === name.charAt(0),
       isBehind: () => turn.behind === name.charAt(0),
       nextChange: () => new Deferred(),
+      standsIn: () => true,
       sharesKeys: () => copies > 1,
       numberOf: (id) => names.indexOf(id),
       newest: () => 1,

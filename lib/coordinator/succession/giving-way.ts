@@ -23,6 +23,8 @@ export interface GivingWayPorts {
   isOlder(id: PeerId): boolean;
   /** Settles when `isThere` may have changed. */
   nextChange(): PromiseLike<void>;
+  /** Whether the first member decides on keys of the slot only in the stead of the second. */
+  standsIn(member: number, forId: PeerId, slot: number): boolean;
   /** undefined: it is no member. */
   numberOf(id: PeerId): number | undefined;
 }
@@ -64,9 +66,13 @@ export class GivingWay {
     return known.way;
   }
 
+  /**
+   * A write that was forwarded to the member itself, or to one that does not stand in for it, is
+   * not waited for: a node that takes over keeps it until this one has given way.
+   */
   async #turnTo(id: PeerId): Promise<void> {
-    const { isThere, nextChange, underWay } = this.#ports;
+    const { isThere, nextChange, standsIn, system, underWay } = this.#ports;
     while (!isThere(id)) await nextChange();
-    await underWay.settled();
+    await underWay.settledBut((member, slot) => !standsIn(member, id, slot), system.timers);
   }
 }

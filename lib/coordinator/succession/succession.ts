@@ -395,7 +395,7 @@ export class Succession {
     const turn = this.#turn ?? new Deferred<void>();
     this.#turn = turn;
     const change = this.#beginChange();
-    await this.#inTime(this.#finished());
+    await this.#inTime(stoodStill ? this.#decided() : this.#finished());
     this.#isFinishing = false;
     this.#isNeeded = false;
     // Nothing of what it had begun is decided any more: others may begin it anew.
@@ -417,6 +417,15 @@ export class Succession {
     await this.#allAnswered();
     this.#isNeeded = false;
     await this.#ports.underWay.settled();
+  }
+
+  /**
+   * After a standstill nothing that it has sent to others is begun anew, so that is not waited for:
+   * they may have stood still too, and keep it until this node has answered theirs.
+   */
+  #decided(): Promise<void> {
+    const { underWay, system } = this.#ports;
+    return underWay.settledBut(() => true, system.timers);
   }
 
   /** Settles once everything is over that this node has begun. */

@@ -3,6 +3,14 @@
  * costs an operation two additions; what begins later is not waited for.
  */
 import { Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import { slotCount } from '../../ring/slots.ts';
+import { atMost, type Timers } from '../../runtime/ports.ts';
+
+/** Tells writes apart by the member to which they were forwarded, and the slot of their key. */
+type ForwardKind = (member: number, slot: number) => boolean;
+
+/** How often to look at where the open operations wait. */
+const lookMs = 20;
 
 /** Operations that began between two calls of `settled`. */
 export class Cohort {
@@ -10,6 +18,36 @@ export class Cohort {
   readonly over = new Deferred<void>();
   /** None will be added. */
   isClosed = false;
+  /** How many wait for the answer to a write that they have forwarded, by member and slot. */
+  readonly #forwards = new Map<number, number>();
+  #unrouted = 0;
+
+  /** An operation chooses its node only after this wait, by the routes of then. */
+  unroutedUntil(wait: Deferred<void>): Deferred<void> {
+    this.#unrouted += 1;
+    const end = (): void => {
+      this.#unrouted -= 1;
+    };
+    wait.listen(end, end);
+    return wait;
+  }
+
+  /** An operation has forwarded a write (1), or has the answer (-1). */
+  countForward(member: number, slot: number, change: 1 | -1): void {
+    const at = member * slotCount + slot;
+    const count = (this.#forwards.get(at) ?? 0) + change;
+    if (count === 0) this.#forwards.delete(at);
+    else this.#forwards.set(at, count);
+  }
+
+  /** Whether all that have chosen their node wait for forwarded writes of this kind. */
+  hasOnlyForwards(isOfKind: ForwardKind): boolean {
+    let left = this.open - this.#unrouted;
+    for (const [at, count] of this.#forwards) {
+      if (isOfKind(Math.floor(at / slotCount), at % slotCount)) left -= count;
+    }
+    return left <= 0;
+  }
 
   end(): void {
     this.open -= 1;
@@ -20,6 +58,11 @@ export class Cohort {
 export class UnderWay {
   #cohort = new Cohort();
   readonly #earlier = new Set<Cohort>();
+
+  /** That of an operation that begins in this turn. */
+  get current(): Cohort {
+    return this.#cohort;
+  }
 
   /** The caller calls `end` of what this returns, once. */
   begin(): Cohort {
@@ -34,6 +77,15 @@ export class UnderWay {
     const end = (): void => cohort.end();
     outcomeOf(() => answer, end, end);
     return answer;
+  }
+
+  /** As `settled`, without those that wait for a forwarded write of this kind, or for routes. */
+  async settledBut(isOfKind: ForwardKind, timers: Timers): Promise<void> {
+    const settled = this.settled();
+    const begun = [...this.#earlier];
+    while (!begun.every((cohort) => cohort.hasOnlyForwards(isOfKind))) {
+      await atMost(timers, lookMs, settled);
+    }
   }
 
   /** Settles once all operations that are under way now are over. */

@@ -16,6 +16,7 @@ import type { AskingParts, Parts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
 import { ceased } from '../succession/succession.ts';
+import type { Cohort } from '../succession/under-way.ts';
 import { type BundledForwards, forwardBytesMax } from './bundled-forwards.ts';
 import { encodeForward, type Forwarded, restamped } from './forward-messages.ts';
 import type { Needs } from './write-coordinator.ts';
@@ -32,6 +33,8 @@ export interface ForwardPlan<T> {
   readonly mayBeginAnew: boolean;
   /** When the request came: its time began then. By the monotonic clock. */
   readonly sinceMs: number;
+  /** The one that counts this write as under way, and is told where it waits. */
+  readonly cohort?: Cohort | undefined;
   readonly what: Forwarded;
   readonly decode: (body: Buffer) => T;
   /** Executes it at this node. */
@@ -54,12 +57,15 @@ class Forwarding<T> {
   readonly #parts: ForwardParts;
   readonly #bundled: BundledForwards;
   readonly #plan: ForwardPlan<T>;
+  readonly #slot: number;
   #body: Buffer;
   readonly #begunAtMs: number;
   readonly #endAtMs: number;
   /** Members that were asked. */
   #tried: number[] = [];
   #open = 0;
+  /** The other member whose answer is awaited. */
+  #askedOf: number | undefined;
   #failure: RedisError | undefined;
   #version: number;
 
@@ -67,6 +73,7 @@ class Forwarding<T> {
     this.#parts = parts;
     this.#bundled = bundled;
     this.#plan = plan;
+    this.#slot = place.slot;
     this.#version = parts.ring.oldest;
     const timeoutMs = timeoutFor(parts, valueBytesOf(plan.what));
     this.#begunAtMs = parts.system.clock.monotonicMs();
@@ -115,6 +122,14 @@ class Forwarding<T> {
     return this.#plan.routes().find((member) => !this.#tried.includes(member));
   }
 
+  /** undefined: for no other member. */
+  waitsFor(member: number | undefined): void {
+    const { cohort } = this.#plan;
+    if (this.#askedOf !== undefined) cohort?.countForward(this.#askedOf, this.#slot, -1);
+    if (member !== undefined) cohort?.countForward(member, this.#slot, 1);
+    this.#askedOf = member;
+  }
+
   /** The time is over: what was sent may have happened. */
   expire(): void {
     if (!this.answer.pending) return;
@@ -127,6 +142,7 @@ class Forwarding<T> {
     const { ring, transport, counts } = this.#parts;
     if (member === ring.self) return this.#plan.here();
     counts.forwards += 1;
+    this.waitsFor(member);
     const mayShare = this.#plan.repeatable && this.#body.length <= forwardBytesMax;
     const asked =
       mayShare && ring.allCan('forward-all')
@@ -137,6 +153,7 @@ class Forwarding<T> {
 
   #failed(member: number, error: unknown): void {
     this.#open -= 1;
+    this.waitsFor(undefined);
     if (!this.answer.pending) return;
     if (isStale(error)) {
       const goOn = (): void => this.#startAgain();
@@ -222,7 +239,10 @@ export function forward<T>(
   const forwarding = new Forwarding(parts, bundled, place, plan);
   const expire = (): void => forwarding.expire();
   const deadline = atDeadline(parts, valueBytesOf(plan.what), expire, plan.sinceMs);
-  const over = (): void => deadline.cancel();
+  const over = (): void => {
+    deadline.cancel();
+    forwarding.waitsFor(undefined);
+  };
   forwarding.answer.listen(over, over);
   forwarding.tryNext();
   return forwarding.answer;
