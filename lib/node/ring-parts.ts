@@ -169,7 +169,7 @@ function successionOf(
     nextChange: () => ring.nextChange(),
     // Members of the first release would go on sending their writes to this node.
     sharesKeys: () => ring.n > 1 && ring.allCan('take-over'),
-    standsIn: (member, forId, slot) => {
+    standsIn: (member, slot, forId = ring.idOf(ring.self)) => {
       const owners = ring.coordinatorsOf(slot);
       const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
       return rank >= 0 && !owners.slice(0, rank + 1).includes(member);

@@ -23,8 +23,8 @@ export interface GivingWayPorts {
   isOlder(id: PeerId): boolean;
   /** Settles when `isThere` may have changed. */
   nextChange(): PromiseLike<void>;
-  /** Whether the first member decides on keys of the slot only in the stead of the second. */
-  standsIn(member: number, forId: PeerId, slot: number): boolean;
+  /** Whether the member decides on the slot only in the stead of another; left out: this node. */
+  standsIn(member: number, slot: number, forId?: PeerId): boolean;
   /** undefined: it is no member. */
   numberOf(id: PeerId): number | undefined;
 }
@@ -73,6 +73,6 @@ export class GivingWay {
   async #turnTo(id: PeerId): Promise<void> {
     const { isThere, nextChange, standsIn, system, underWay } = this.#ports;
     while (!isThere(id)) await nextChange();
-    await underWay.settledBut((member, slot) => !standsIn(member, id, slot), system.timers);
+    await underWay.settledBut((member, slot) => !standsIn(member, slot, id), system.timers);
   }
 }

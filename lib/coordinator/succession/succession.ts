@@ -331,15 +331,16 @@ export class Succession {
   }
 
   async #takeOver(): Promise<void> {
-    const { clock } = this.#ports.system;
+    const { standsIn, system, underWay } = this.#ports;
+    const { clock, timers } = system;
     const change = this.#beginChange();
-    const finished = this.#inTime(this.#ports.underWay.settled());
+    const finished = this.#inTime(underWay.settledBut((at, slot) => !standsIn(at, slot), timers));
     const beganAtMs = clock.monotonicMs();
     const endAtMs = beganAtMs + takeOverMsMax;
     await this.#untilOlderTurn(endAtMs);
     this.#told = this.#term + 1;
     while (!(await this.#askAll(endAtMs))) await this.#pause(askAgainMs);
-    // What this node has sent to others for its clients.
+    // What this node has sent for its clients to those that stand in for it.
     await finished;
     if (this.#older.length > 0) {
       // They do not say when all is over that they had begun in this node's stead.
