@@ -24,7 +24,7 @@ import { ringStatus } from './ring-status.ts';
 import { RingTime } from './ring-time.ts';
 import { adviseOnSize } from './size-advice.ts';
 
-type Needed = Omit<Anatomy, 'clock' | 'coordination' | 'founding' | 'readiness' | 'sweeper'>;
+type Needed = Omit<Anatomy, 'clock' | 'coordination' | 'founding' | 'readiness'>;
 
 /** Part of the 9 s that a clean stop may take. */
 const giveAwayMsMax = 1000;
@@ -82,6 +82,7 @@ export class Coordination {
     this.delegation = new Delegation(parts);
     this.healing = new Healing(parts, {
       trees: needed.trees,
+      dead: needed.sweeper.dead,
       refuse: (peer) => this.refusals.check(peer, 'read'),
       isAtRest: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],

@@ -17,7 +17,7 @@ import type { Parts } from '../coordinator/common/parts.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
 import type { RingView } from '../coordinator/succession/ring-view.ts';
 import { mend, trade } from '../coordinator/writes/record-trade.ts';
-import { DeadElements } from '../replica/dead-elements.ts';
+import type { DeadElements } from '../replica/dead-elements.ts';
 import type { PagedRecord } from '../replica/record-pages.ts';
 import type { Layout } from '../ring/layout.ts';
 import { partitionsOwned } from '../ring/preference-list.ts';
@@ -27,6 +27,7 @@ import type { PeerId } from '../transport/transport.ts';
 
 export interface HealingOptions {
   readonly trees: HashTrees;
+  readonly dead: DeadElements;
   /** Throws a RedisError if nothing of that node is to be taken. */
   refuse(peer: PeerId): void;
   /** One layout is active, and all members that are up use it. */
@@ -47,7 +48,7 @@ export class Healing {
   readonly #ring: RingView;
 
   constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
-    const { trees, refuse } = options;
+    const { trees, dead, refuse } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;
     this.#ring = ring;
@@ -64,7 +65,6 @@ export class Healing {
     const { damage } = parts;
     this.#schedule = new Schedule(ports, { damage, troubles: () => damage.count + hints.refused });
     this.#scrub = new Scrub(ports);
-    const dead = new DeadElements(replica, store, system, () => false);
     const reaperPorts: ReaperPorts = {
       ...{ system, transport, background, store, replica, trees, refuse },
       ring: reaperRing(ring, options),

@@ -56,7 +56,7 @@ export class DeadElements {
     });
   }
 
-  /** Ends what `removeAll` has left running. */
+  /** Ends the long removals. */
   stop(): Promise<void> {
     return this.#long.stop();
   }
@@ -78,7 +78,8 @@ export class DeadElements {
     for (const head of elements.takeThinned()) {
       if (isStopped()) return;
       // A node that is alone has kept no rows of elements that were removed.
-      if (!this.#isAlone()) await this.removeOf(head);
+      if (this.#isAlone()) continue;
+      if ((await this.#removeFirst(head)) === 'unfinished') this.#long.add(head);
     }
     await this.#removeLeft();
   }
@@ -108,13 +109,11 @@ export class DeadElements {
     }
   }
 
-  /**
-   * Removes the dead elements of a key. False: it has others, or so many that `removeAll` goes on
-   * with them.
-   */
+  /** Removes the dead elements of a key. False: it has others, or so many that they go later. */
   async removeOf(head: Place): Promise<boolean> {
+    if (this.#long.has(head)) return false;
     const outcome = await this.#removeFirst(head);
-    if (outcome === 'unfinished') this.#replica.elements.noteEmptied(head);
+    if (outcome === 'unfinished') this.#long.add(head);
     return outcome === 'empty';
   }
 

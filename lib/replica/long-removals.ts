@@ -1,6 +1,6 @@
 /**
  * Keys with so many dead elements that removing their rows takes seconds. They are worked off one
- * after the other, in the pauses that clients leave. Where keys come faster than that, the work
+ * after the other, in the pauses that clients leave. Where elements die faster than that, the work
  * stops giving way, or the disk would fill up.
  */
 import { StoreError } from '../base/errors.ts';
@@ -18,6 +18,8 @@ export class LongRemovals {
   readonly #remove: Remove;
   /** By the ids of the keys. */
   readonly #waiting = new Map<string, Place>();
+  /** The id of the key whose rows are being removed. */
+  #current: string | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
 
@@ -26,7 +28,11 @@ export class LongRemovals {
     this.#remove = remove;
   }
 
-  /** A key whose removal is under way has another one afterwards. */
+  has({ id }: Place): boolean {
+    return id === this.#current || this.#waiting.has(id);
+  }
+
+  /** A key whose removal is under way has another one afterwards: more elements have died. */
   add(head: Place): void {
     if (this.#isStopped) return;
     this.#waiting.set(head.id, lastingPlace(head));
@@ -43,18 +49,21 @@ export class LongRemovals {
   async #removeAll(): Promise<void> {
     for (const [id, head] of this.#waiting) {
       this.#waiting.delete(id);
+      this.#current = id;
       try {
-        await this.#remove(head, () => this.#goesOn());
+        await this.#remove(head, () => this.#goesOn(id));
       } catch (error) {
         // The rows go when the key is forgotten.
         if (!(error instanceof StoreError)) throw error;
       }
     }
+    this.#current = undefined;
     this.#running = undefined;
   }
 
-  async #goesOn(): Promise<boolean> {
-    if (this.#waiting.size <= pacedMax) await this.#background.slice();
+  async #goesOn(id: string): Promise<boolean> {
+    const isBehind = this.#waiting.size > pacedMax || this.#waiting.has(id);
+    if (!isBehind) await this.#background.slice();
     return !this.#isStopped;
   }
 }

@@ -45,7 +45,7 @@ export class Sweeper {
   readonly #system: System;
   readonly #options: SweeperOptions;
   readonly #due: { readonly [Name in Agenda]: DueRows };
-  readonly #dead: DeadElements;
+  readonly dead: DeadElements;
   #reclaimed: FlushStamps;
   #timer: Timer | undefined;
   #expiring: Promise<void> | undefined;
@@ -71,7 +71,7 @@ export class Sweeper {
     this.#store = store;
     this.#system = system;
     this.#options = options;
-    this.#dead = new DeadElements(replica, store, system, options.isAlone);
+    this.dead = new DeadElements(replica, store, system, options.isAlone);
     this.#due = {
       expires: new DueRows(store, 'expires', lapMs),
       expired: new DueRows(store, 'expired', lapMs),
@@ -101,7 +101,7 @@ export class Sweeper {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.#dead.stop()]);
+    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.dead.stop()]);
   }
 
   /** While the storage refuses, the agendas stay as they are. */
@@ -122,7 +122,7 @@ export class Sweeper {
   }
 
   async #clean(): Promise<void> {
-    await this.#dead.removeAll(
+    await this.dead.removeAll(
       () => this.#stopped,
       (head) => this.onHidden(head),
     );
@@ -202,7 +202,7 @@ export class Sweeper {
     const row = this.#replica.rows.glance(place);
     const isOfTime =
       row === undefined || row.length === 0 || isDead(row, this.#system.clock.wallMs());
-    return !isOfTime || this.#dead.removeOf(place);
+    return !isOfTime || this.dead.removeOf(place);
   }
 
   #expired(place: Place): void {

@@ -70,6 +70,21 @@ describe('rows that have died by the thousand', () => {
     expect(await rowsInAWhile(), 'the two keys').to.equal(2);
   });
 
+  it('stop giving way once their key is deleted again', async () => {
+    let slices = 0;
+    rig.slice = () => {
+      slices += 1;
+      return new Promise((resolve) => rig.time.timers().after(1000, resolve));
+    };
+    await fill('large', 3 * many);
+    await rig.run(rig.replica.absorb(placeOf('large'), { ...deleted, vv: member(3 * many).vv }));
+    sweep('large');
+    await rig.time.advance(3000);
+    sweep('large');
+    expect(await rowsInAWhile(), 'the key').to.equal(1);
+    expect(slices).to.be.within(1, 5);
+  });
+
   it('do not hide an element that the delete had not seen', async () => {
     const hidden: string[] = [];
     sweeper.onHidden = ({ key }) => hidden.push(key.toString());
