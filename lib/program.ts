@@ -28,8 +28,8 @@ import type { Log } from './runtime/ports.ts';
 // Little outlives a collection of young objects, so threads that help with it cost more than they
 // do: a ring on one machine takes a tenth less of its processors without them.
 setFlagsFromString('--no-parallel-scavenge');
-// When a burst outlives one collection, V8 makes such objects among the old ones from then on,
-// where they keep all that they have pointed to: a collection then takes ten times as long.
+// Once a burst of requests has survived a scavenge, V8 allocates such objects in the old generation
+// (pretenuring), where dead ones keep young ones alive: a scavenge then takes eight times as long.
 setFlagsFromString('--no-allocation-site-pretenuring');
 // A request passes through many small functions. When V8 may compile twice as many of them into one
 // as it does by itself, commands on collections take a tenth less processor time.

@@ -1,6 +1,7 @@
 /**
- * Operations that have begun and are not over, so that something can begin after all of them. It
- * costs an operation two additions; what begins later is not waited for.
+ * Operations that have begun and are not over, so that something can begin after all of them. What
+ * begins later is not waited for. Forwarded writes are also counted by where they wait, so that two
+ * nodes need not wait for each other (`giving-way.ts`).
  */
 import { Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
 import { slotCount } from '../../ring/slots.ts';
