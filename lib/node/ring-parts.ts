@@ -161,6 +161,7 @@ function successionOf(
     transport,
     silenceMs: silenceMsOf(needed),
     ...own,
+    self: ring.idOf(ring.self),
     others: () => ring.others.map((one) => ring.idOf(one)),
     isThere: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
     isOlder: (id) => !ring.can(ring.numberOf(id) ?? ring.self, 'take-over'),

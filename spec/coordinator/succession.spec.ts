@@ -72,6 +72,7 @@ async function members(
     const succession = new Succession({
       system,
       terms,
+      self: name,
       transport: transportOf(name) as Transport,
       silenceMs: 800,
       underWay,

@@ -41,6 +41,9 @@ describe('nodes that stand still, on a network or machine that is slow,', () => 
     [[200], 'one alone'],
     [[200, 300], 'two together'],
     [[200, 450], 'one soon after another'],
+    [[200, 210], 'two in the same moment'],
+    [[200, 200, 200], 'all, as with their machine'],
+    [[300, 200, 250], 'all, one after another'],
   ] as const) {
     it(`do not wait for writes that wait for them: ${which}`, async () => {
       let delayMs = 1;

@@ -15,6 +15,7 @@ export const finishMs = 2500;
 export interface GivingWayPorts {
   readonly system: System;
   readonly terms: Terms;
+  readonly self: PeerId;
   /** Operations that this node has begun, for its clients and for peers. */
   readonly underWay: UnderWay;
   /** Whether this node sends anything to a member. */
@@ -31,6 +32,8 @@ export interface GivingWayPorts {
 
 export class GivingWay {
   readonly #ports: GivingWayPorts;
+  /** Members that have asked for it, and go first if this node takes over too. */
+  readonly #preferred = new Set<PeerId>();
 
   constructor(ports: GivingWayPorts) {
     this.#ports = ports;
@@ -50,8 +53,24 @@ export class GivingWay {
    */
   async to(id: PeerId, term: Term): Promise<void> {
     const known = this.enter(id, term);
+    if (known.way === undefined && id < this.#ports.self) this.#preferred.add(id);
     known.way ??= this.#turnTo(id);
     await known.way;
+  }
+
+  /**
+   * Whether a member with a lower id may wait for writes of these slots, which this node keeps in
+   * its stead (`take-over.ts`). True once for each of its attempts: it may have taken over long
+   * ago, and be out of the reach of their senders.
+   */
+  yieldsOn(slots: readonly number[]): boolean {
+    const { numberOf, self, standsIn, terms } = this.#ports;
+    const own = numberOf(self) ?? -1;
+    const waits = (id: PeerId): boolean =>
+      terms.acts(numberOf(id) ?? -1) && slots.some((slot) => standsIn(own, slot, id));
+    const waiting = [...this.#preferred].filter(waits);
+    for (const id of waiting) this.#preferred.delete(id);
+    return waiting.length > 0;
   }
 
   /**

@@ -31,16 +31,10 @@ import type { Stamp } from '../../causal/record.ts';
 import { atMost, pause, type Timer } from '../../runtime/ports.ts';
 import type { PeerId } from '../../transport/transport.ts';
 import { Fitness, type FitnessPorts } from './fitness.ts';
-import { finishMs, GivingWay, type GivingWayPorts } from './giving-way.ts';
+import { finishMs, GivingWay } from './giving-way.ts';
 import { successionKinds } from './peer-kinds.ts';
-import {
-  askAgainMs,
-  decodeWay,
-  encodeWay,
-  type ToldMembers,
-  tellAll,
-  termIn,
-} from './succession-messages.ts';
+import { encodeWay, tellAll, termIn } from './succession-messages.ts';
+import { strayMs, TakeOver, type TakeOverPorts } from './take-over.ts';
 import { coordinatesIn, firstTerm, type Term } from './terms.ts';
 import type { UnderWay } from './under-way.ts';
 
@@ -60,17 +54,12 @@ const tickMs = 50;
 const lifeSignMs = 100;
 /** A turn with so many steps is a long one. What is slow with fewer lacks processor time. */
 const longTurnSteps = 500;
-/** Members that are there and do not answer for so long are not waited for. */
-const takeOverMsMax = 10_000;
 /** Together with `finishMs` a part of the 9 s that a clean stop may take. */
 const handOverMsMax = 1000;
 const farewellMsMax = 500;
-/** What was sent to this node before it had handed over has arrived by then. */
-const strayMs = 100;
 
 export interface SuccessionPorts
-  extends ToldMembers,
-    GivingWayPorts,
+  extends TakeOverPorts,
     Pick<FitnessPorts, 'isRemote' | 'isBehind'> {
   /** The silence after which members take a node for down. */
   readonly silenceMs: number;
@@ -85,12 +74,8 @@ export interface SuccessionPorts
   sharesKeys(): boolean;
   /** False for good: another process runs as this node, or the ring has given it up. */
   mayServe(): boolean;
-  /** Whether a member sees this node as up. */
-  isSeenBy(id: PeerId): boolean;
   /** The highest stamp that this node knows. */
   newest(): Stamp;
-  /** Whatever this node writes from now on has a higher stamp than this one of a member. */
-  follow(stamp: Stamp): void;
 }
 
 export class Succession {
@@ -118,8 +103,8 @@ export class Succession {
   #isStopping = false;
   /** It is about to hand over, and finishes what it has begun before. */
   #isFinishing = false;
-  /** It takes over within a moment. */
-  #isAboutToServe = false;
+  /** While it takes over. */
+  #attempt: TakeOver | undefined;
   /** What it has sent to others may still need its keys there. */
   #isNeeded = false;
 
@@ -157,7 +142,7 @@ export class Succession {
 
   /** Whether a write that cannot wait for long may wait until this node runs it. */
   get isServingSoon(): boolean {
-    return this.#isAboutToServe || this.isServing;
+    return this.#attempt?.isAlmostOver === true || this.isServing;
   }
 
   /** Whether it lends its keys to units of work, those of this node included. */
@@ -213,8 +198,12 @@ export class Succession {
     return this.#change;
   }
 
-  /** Begins what a peer wants to be coordinated here, now or once this node coordinates. */
-  run<T>(operation: () => Later<T>): Later<T> {
+  /**
+   * Begins what a peer wants to be coordinated here, now or once this node coordinates. `slot`: of
+   * a forwarded write, which another node that takes over may wait for.
+   */
+  run<T>(operation: () => Later<T>, slot?: number): Later<T> {
+    if (slot !== undefined) this.#attempt?.keeps(slot);
     return this.#turn === undefined ? operation() : this.#turn.then(operation);
   }
 
@@ -253,6 +242,7 @@ export class Succession {
       this.#fitness.look();
       this.#look();
       this.#refuseKept();
+      this.#attempt?.look();
     });
     if (!this.#fitness.begin()) {
       await this.#takeOver();
@@ -267,6 +257,7 @@ export class Succession {
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#timer?.cancel();
+    this.#attempt?.withdraw();
     await this.#handOver(false);
   }
 
@@ -279,11 +270,6 @@ export class Succession {
     const { isThere, numberOf, others, sharesKeys, terms } = this.#ports;
     const acts = (id: PeerId): boolean => isThere(id) && terms.acts(numberOf(id) ?? -1);
     return sharesKeys() && others().every(acts);
-  }
-
-  get #older(): readonly PeerId[] {
-    const { isOlder, isThere, others } = this.#ports;
-    return others().filter((id) => isThere(id) && isOlder(id));
   }
 
   /** Notices a standstill before anything is decided after it. */
@@ -331,60 +317,25 @@ export class Succession {
   }
 
   async #takeOver(): Promise<void> {
-    const { standsIn, system, underWay } = this.#ports;
-    const { clock, timers } = system;
     const change = this.#beginChange();
-    const finished = this.#inTime(underWay.settledBut((at, slot) => !standsIn(at, slot), timers));
-    const beganAtMs = clock.monotonicMs();
-    const endAtMs = beganAtMs + takeOverMsMax;
-    await this.#untilOlderTurn(endAtMs);
-    this.#told = this.#term + 1;
-    while (!(await this.#askAll(endAtMs))) await this.#pause(askAgainMs);
-    // What this node has sent for its clients to those that stand in for it.
-    await finished;
-    if (this.#older.length > 0) {
-      // They do not say when all is over that they had begun in this node's stead.
-      this.#isAboutToServe = true;
-      await this.#pause(strayMs);
-      this.#isAboutToServe = false;
-    }
-    // Members that had given way may have turned to another one.
-    const hasCeased = this.hasCeasedSince(beganAtMs);
-    if (!this.#isStopping && !hasCeased) {
+    const beganAtMs = this.#ports.system.clock.monotonicMs();
+    this.#attempt = new TakeOver(this.#ports, this.#givingWay);
+    if (this.#isStopping) this.#attempt.withdraw();
+    const isComplete = await this.#attempt.run(() => {
+      this.#told = this.#term + 1;
+      return this.#told;
+    });
+    this.#attempt = undefined;
+    // After a standstill, members that had given way may have turned to another one.
+    const isInVain = this.hasCeasedSince(beganAtMs) || !isComplete;
+    if (!this.#isStopping && !isInVain) {
       this.#term = this.#told;
       const turn = this.#turn;
       this.#turn = undefined;
       turn?.settle();
     }
     this.#endChange(change);
-    if (!this.#isStopping && hasCeased) await this.#beginAgain(true);
-  }
-
-  /** True once every member has answered that any of them can reach, or there is no time left. */
-  async #askAll(endAtMs: number): Promise<boolean> {
-    const { follow, others, system } = this.#ports;
-    const leftMs = endAtMs - system.clock.monotonicMs();
-    if (this.#isStopping || leftMs <= 0) return true;
-    const silent = new Set(others());
-    const there = new Set<PeerId>();
-    await tellAll(this.#ports, successionKinds.takeOver, this.#told, leftMs, (id, answer) => {
-      silent.delete(id);
-      if (answer === undefined) return;
-      const way = decodeWay(answer);
-      follow(way.newest);
-      this.#givingWay.enter(id, way.term);
-      for (const one of way.there) there.add(one);
-    });
-    return ![...silent].some((id) => there.has(id));
-  }
-
-  /** Members of the first release turn to this node as soon as they see it. */
-  async #untilOlderTurn(endAtMs: number): Promise<void> {
-    const { isSeenBy, system } = this.#ports;
-    while (!this.#isStopping && !this.#older.every(isSeenBy)) {
-      if (system.clock.monotonicMs() >= endAtMs) return;
-      await this.#pause(askAgainMs);
-    }
+    if (!this.#isStopping && isInVain) await this.#beginAgain(true);
   }
 
   async #handOver(stoodStill: boolean): Promise<void> {

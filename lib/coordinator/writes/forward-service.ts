@@ -70,7 +70,7 @@ export class ForwardService {
       if (succession.hasCeasedSince(cameAtMs)) throw new RedisError(ceased);
       return this.#coordinate(request);
     });
-    return () => this.#gates.pass(place.slot, () => succession.run(execute));
+    return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));
   }
 
   #coordinate(request: ForwardRequest): Later<Buffer> {
