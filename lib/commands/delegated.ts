@@ -24,6 +24,7 @@ import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { Unanswered } from '../coordinator/common/unanswered.ts';
+import type { Ticket } from '../coordinator/succession/hold-back.ts';
 import { ceased, timesAnew } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { encodeReply, readReply } from '../protocol/reply-codec.ts';
@@ -73,14 +74,18 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   // Written out, because a spread here costs as much as the rest of this function.
   const body = encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules });
   const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
-  const { longWaits } = call.ports;
-  const sinceMs = longWaits.nowMs;
+  const { holdBack, longWaits, pubsub } = call.ports;
+  const ticket = holdBack.ticket(slots);
   for (const args of commands) keepSource(call, args);
-  const first = after(call.ports.pubsub.settled(), () => call.ports.delegate(peer, body));
-  const sent = orAnew(call, { body, sinceMs }, first, timesAnew);
-  return after(sent, (answer) => {
-    longWaits.noteAll('quorum', sinceMs, () => slots);
-    return replyOf(call, answer, sinceMs);
+  const sending = { call, body, ticket };
+  const answer = after(pubsub.settled(), () =>
+    holdBack.admits(ticket)
+      ? orAnew(sending, call.ports.delegate(peer, body), timesAnew)
+      : sendLater(sending, new RedisError(ceased), timesAnew, { peer }),
+  );
+  return after(answer, (bytes) => {
+    longWaits.noteAll('quorum', ticket.sinceMs, () => slots);
+    return replyOf(call, bytes, ticket.sinceMs);
   });
 }
 
@@ -98,36 +103,56 @@ function keepSource({ ownNames, scripts }: Call, args: readonly Buffer[]): void 
   if (source !== undefined && ownNames.find(args)?.row.takesSource) scripts.keepSource(source);
 }
 
-interface Sent {
+interface Sending {
+  readonly call: Call;
   readonly body: Buffer;
-  readonly sinceMs: number;
+  readonly ticket: Ticket;
 }
 
 /** `times`: how often it may still be sent anew. */
-function orAnew(call: Call, sent: Sent, answer: Later<Buffer>, times: number): Later<Buffer> {
+function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<Buffer> {
+  sending.call.ports.holdBack.watch(sending.ticket, answer);
   if (!isLater(answer) || times === 0) return answer;
   return answer.then(undefined, (error: unknown) => {
-    if (!(error instanceof RedisError && mayRepeat(call, sent, error))) throw error;
-    return orAnew(call, sent, sendAnew(call, sent.body, error), times - 1);
+    if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
+    return sendLater(sending, error, times - 1);
   });
 }
 
-function mayRepeat({ ownNames, ports }: Call, { body, sinceMs }: Sent, error: RedisError): boolean {
+function mayRepeat(sending: Sending, error: RedisError): boolean {
   if (!(error instanceof Unanswered)) return error.message === ceased;
-  const isLate = ports.longWaits.nowMs - sinceMs > ports.settings.number('request-timeout-ms');
-  if (isLate || !error.mayHaveHappened) return !isLate;
-  return decodeBatch(body).commands.every((args) => ownNames.find(args)?.mayWrite === false);
+  return !error.mayHaveHappened || onlyReads(sending);
 }
 
-/** `error`: what it failed with. */
-function sendAnew(call: Call, body: Buffer, error: RedisError): Later<Buffer> {
+function onlyReads({ call, body }: Sending): boolean {
+  return decodeBatch(body).commands.every((args) => call.ownNames.find(args)?.mayWrite === false);
+}
+
+/**
+ * In its turn, to where it is to be run by then. `error`: what it fails with if it is not sent;
+ * `apart`: where it goes if no node can run it as a unit.
+ */
+function sendLater(
+  sending: Sending,
+  error: RedisError,
+  times: number,
+  apart?: PeerRef,
+): Later<Buffer> {
+  const { call, body, ticket } = sending;
   const { ports } = call;
-  const { db, watched, commands } = decodeBatch(body);
-  const used = flatOf(commands, (args) => keysOf(call, args));
-  const node = ports.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
-  if (node === 'several') throw error;
-  if (node !== 'here') return ports.delegate(node.peer, body);
-  return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
+  const fail = (): never => {
+    throw error;
+  };
+  const send = (): Later<Buffer> => {
+    if (ports.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
+    const { db, watched, commands } = decodeBatch(body);
+    const used = flatOf(commands, (args) => keysOf(call, args));
+    const best = ports.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
+    const node = best === 'several' ? (apart ?? fail()) : best;
+    if (node !== 'here') return ports.delegate(node.peer, body);
+    return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
+  };
+  return ports.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
 }
 
 /** The session in which a batch of another node runs. */

@@ -2,10 +2,12 @@
  * What commands need from higher floors, as interfaces that those floors implement. `node.ts` and
  * `launch/` supply them.
  */
+
 import type { Later } from '../base/later.ts';
 import type { ContextCodec } from '../causal/context.ts';
 import type { Stamp } from '../causal/record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { HoldBack } from '../coordinator/succession/hold-back.ts';
 import type { RingView } from '../coordinator/succession/ring-view.ts';
 import type { Member } from '../gossip/member.ts';
 import type { PlannedChange } from '../membership/ring-changes.ts';
@@ -180,6 +182,8 @@ export interface Ports {
    * is sent there again.
    */
   wayChanges(): number;
+  /** Keeps the order of the batches that are sent to peers. */
+  readonly holdBack: Pick<HoldBack, 'admits' | 'ticket' | 'turnOf' | 'watch'>;
   /**
    * Whether this node has stood still since then, by the monotonic clock. What was waiting here by
    * then must change nothing any more: its client may have sent it to another node.

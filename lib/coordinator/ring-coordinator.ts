@@ -3,7 +3,7 @@
  * one node (`routes.ts`): if that is another one they are sent there, and go no further.
  */
 import { RedisError } from '../base/errors.ts';
-import { after, Deferred, isLater, type Later } from '../base/later.ts';
+import { after, type Deferred, isLater, type Later } from '../base/later.ts';
 import type { Record, VersionVector } from '../causal/record.ts';
 import type { Place } from '../records/place.ts';
 import { clusterDatabase } from '../replica/rows/slot-counts.ts';
@@ -23,7 +23,6 @@ import type {
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import { atDeadline } from './common/deadlines.ts';
 import type { Parts, Quorum } from './common/parts.ts';
 import { allRoutes, isCoordinatedHere, ownerRoutes } from './common/routes.ts';
 import { readsNothing } from './common/update-core.ts';
@@ -33,12 +32,12 @@ import { countSiblings, type DigestReads, shownOf } from './reads/digest-reads.t
 import { QuorumRead } from './reads/quorum-read.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
+import type { Ticket } from './succession/hold-back.ts';
 import { ceased, timesAnew } from './succession/succession.ts';
 import type { Cohort } from './succession/under-way.ts';
 import { BundledForwards } from './writes/bundled-forwards.ts';
 import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
 import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
-import { SentWrites } from './writes/sent-writes.ts';
 import type { Needs, WriteCoordinator } from './writes/write-coordinator.ts';
 
 export interface RingCoordinatorOptions {
@@ -62,13 +61,23 @@ interface Attempt {
 
 type StartWrite<T> = (attempt: Attempt) => Later<T>;
 
+/** A write of a client, until it is answered. */
+interface Write<T> {
+  readonly ticket: Ticket;
+  readonly place: Place;
+  readonly start: StartWrite<T>;
+  /** How often it may still begin anew. */
+  timesLeft: number;
+  /** It has been in the line of the throttle, where later writes may be by now. */
+  hadRoom: boolean;
+}
+
 export class RingCoordinator implements Coordinator {
   readonly #parts: Parts;
   readonly #here: WriteCoordinator;
   readonly #options: RingCoordinatorOptions;
   readonly #reads: DigestReads;
   readonly #forwards: BundledForwards;
-  readonly #sent: SentWrites;
 
   constructor(
     parts: Parts,
@@ -80,7 +89,6 @@ export class RingCoordinator implements Coordinator {
     this.#here = here;
     this.#reads = reads;
     this.#forwards = new BundledForwards(parts);
-    this.#sent = new SentWrites(parts);
     this.#options = options;
   }
 
@@ -124,85 +132,51 @@ export class RingCoordinator implements Coordinator {
     return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
   }
 
-  /** Writes wait while this node begins or ceases to coordinate: by then they may go elsewhere. */
-  #runWrite<T>(
-    place: Place,
-    start: StartWrite<T>,
-    sinceMs: number = this.#parts.system.clock.monotonicMs(),
-    timesLeft: number = timesAnew,
-  ): Later<T> {
+  #runWrite<T>(place: Place, start: StartWrite<T>): Later<T> {
+    const { holdBack, system } = this.#parts;
     if (this.#options.isBatched) {
+      const sinceMs = system.clock.monotonicMs();
       return this.#run(place, () => start({ sinceMs, mayBeginAnew: false }));
     }
-    const change = this.#parts.succession.change ?? this.#ownersBegin(place);
-    if (change !== undefined) {
-      return this.#inTime(change, sinceMs).then(() =>
-        this.#runLater(place, start, sinceMs, timesLeft),
-      );
+    const ticket = holdBack.ticket([place.slot]);
+    return this.#try({ ticket, place, start, timesLeft: timesAnew, hadRoom: false });
+  }
+
+  /** Begins it once it overtakes nothing and there is room; again if it is refused. */
+  #try<T>(write: Write<T>): Later<T> {
+    const { holdBack, throttle, underWay } = this.#parts;
+    const { ticket, place, timesLeft } = write;
+    if (!holdBack.admits(ticket)) return this.#tryAfter(holdBack.turnOf(ticket), write);
+    const { hadRoom } = write;
+    write.hadRoom = true;
+    if (throttle.isFull) {
+      return this.#tryAfter(throttle.room(place.slot, hadRoom ? ticket.number : undefined), write);
     }
-    const { throttle } = this.#parts;
-    const isAnew = timesLeft < timesAnew;
-    // By its turn, it may have to go elsewhere. One that begins anew would be overtaken.
-    if (throttle.isFull && !isAnew) {
-      return throttle.room(place.slot).then(() => this.#runLater(place, start, sinceMs, timesLeft));
-    }
-    const cohort = this.#parts.underWay.current;
-    const now = (): Later<T> => {
-      const mayBeginAnew = timesLeft > 0 && !isCoordinatedHere(this.#parts, place);
-      return start({ sinceMs, mayBeginAnew, cohort });
-    };
-    const begin = (): Later<T> => {
-      const returning = isAnew ? undefined : this.#sent.returning;
-      if (returning === undefined) return now();
-      return cohort.unroutedUntil(this.#inTime(returning, sinceMs)).then(now);
-    };
-    const { slot } = place;
-    const written = isAnew ? throttle.runAgain(slot, begin) : throttle.run(slot, begin);
+    const isHere = isCoordinatedHere(this.#parts, place);
+    const mayBeginAnew = timesLeft > 0 && !isHere;
+    const attempt = { sinceMs: ticket.sinceMs, mayBeginAnew, cohort: underWay.current };
+    const written = throttle.runNow(place.slot, () => write.start(attempt));
+    if (!isHere) holdBack.watch(ticket, written);
     if (timesLeft === 0 || !isLater(written)) return written;
-    return written.then(undefined, async (error: unknown) => {
+    return written.then(undefined, (error: unknown) => {
       if (!hasNotBegun(error)) throw error;
-      try {
-        return await this.#runLater(place, start, sinceMs, timesLeft - 1);
-      } catch (failure) {
+      write.timesLeft -= 1;
+      return this.#tryAfter(holdBack.turnOf(ticket), write).then(undefined, (failure) => {
         throw moreUncertain(error, failure);
-      }
+      });
     });
   }
 
   /**
-   * After a wait. What came before this node stood still is not begun after it: its client may have
-   * sent it to another node, and later writes may have come.
+   * What came before this node stood still is not begun after it: its client may have sent it to
+   * another node, and later writes may have come.
    */
-  #runLater<T>(place: Place, start: StartWrite<T>, sinceMs: number, timesLeft: number): Later<T> {
-    if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(ceased);
-    return this.#runWrite(place, start, sinceMs, timesLeft);
-  }
-
-  /**
-   * Settles soon if all owners that are there have just started. Each would keep the write until it
-   * has taken over, and wait with that until this node has no write under way.
-   */
-  #ownersBegin({ slot }: Place): PromiseLike<void> | undefined {
-    const { ring, terms, hedge } = this.#parts;
-    if (ring.coordinatorOf(slot) !== undefined) return undefined;
-    const there = ring.coordinatorsOf(slot).filter((owner) => ring.takesWrites(owner));
-    const begins = (owner: number): boolean => owner !== ring.self && terms.begins(owner);
-    if (there.length === 0 || !there.every(begins)) return undefined;
-    const soon = new Deferred<void>();
-    hedge.add({ waited: () => soon.settle() });
-    return soon;
-  }
-
-  /** Fails when the time of the request is over. */
-  #inTime(change: PromiseLike<void>, sinceMs: number): Deferred<void> {
-    const ended = new Deferred<void>();
-    const expire = (): void => ended.fail(new RedisError(ceased));
-    const deadline = atDeadline(this.#parts, 0, expire, sinceMs);
-    change.then(() => {
-      deadline.cancel();
-      ended.settle();
+  #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
+    return wait.then(() => {
+      if (this.#parts.succession.stoodStillSince(write.ticket.sinceMs))
+        throw new RedisError(ceased);
+      return this.#try(write);
     });
-    return ended;
   }
 
   #recordOf(place: Place, r: number): Later<Record> {
@@ -214,7 +188,7 @@ export class RingCoordinator implements Coordinator {
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
     const { throttle, locator, succession } = this.#parts;
     const place = locator.locate(db, key);
-    const isHeldUp = throttle.isFull || succession.change !== undefined;
+    const isHeldUp = throttle.isFull || succession.isChanging;
     const mustWait = isHeldUp && !this.#options.isBatched;
     const written = mustWait ? undefined : this.#overwrite(place, update, options);
     if (written !== undefined) return throttle.watch(place.slot, written);
@@ -349,8 +323,7 @@ export class RingCoordinator implements Coordinator {
     this.#parts.counts.writes += 1;
     const [first] = plan.routes();
     if (first === this.#parts.ring.self) return plan.here();
-    const written = forward(this.#parts, this.#forwards, place, plan);
-    return first === undefined ? written : this.#sent.watch(first, written);
+    return forward(this.#parts, this.#forwards, place, plan);
   }
 }
 

@@ -72,6 +72,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
       return !operations.isAlone;
     },
     wayChanges: () => coordination.wayChanges,
+    holdBack: coordination.holdBack,
     stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
     delegate: (peer, body) => delegation.send(peer, body),
     persistence: () => persistenceFields(anatomy, saves),

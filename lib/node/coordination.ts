@@ -6,6 +6,7 @@ import type { Later } from '../base/later.ts';
 import type { Stamp } from '../causal/record.ts';
 import type { Ring } from '../commands/ports.ts';
 import { keysInSlot, OwnSlots } from '../coordinator/own-slots.ts';
+import type { HoldBack } from '../coordinator/succession/hold-back.ts';
 import type { RingView } from '../coordinator/succession/ring-view.ts';
 import { SlotMaps } from '../coordinator/succession/slot-maps.ts';
 import { Movement } from '../handoff/movement.ts';
@@ -114,6 +115,10 @@ export class Coordination {
   /** See `Succession`; a node that is alone is overtaken by no other. */
   stoodStillSince(sinceMs: number): boolean {
     return this.severalMembers && this.#parts.succession.stoodStillSince(sinceMs);
+  }
+
+  get holdBack(): HoldBack {
+    return this.#parts.holdBack;
   }
 
   /** See `Ports.wayChanges`. */

@@ -15,6 +15,7 @@ import {
   readCommon,
   rememberCommon,
 } from '../coordinator/succession/capabilities.ts';
+import { HoldBack } from '../coordinator/succession/hold-back.ts';
 import { LastMessages } from '../coordinator/succession/last-messages.ts';
 import { Pings } from '../coordinator/succession/pings.ts';
 import { Remoteness } from '../coordinator/succession/remoteness.ts';
@@ -23,6 +24,7 @@ import { RingView } from '../coordinator/succession/ring-view.ts';
 import { Succession, type SuccessionPorts } from '../coordinator/succession/succession.ts';
 import { Terms } from '../coordinator/succession/terms.ts';
 import { UnderWay } from '../coordinator/succession/under-way.ts';
+import { isFilledSoon } from '../coordinator/succession/vacancy.ts';
 import { openedBatch } from '../handoff/refill.ts';
 import { Membership } from '../membership/membership.ts';
 import { Locator } from '../records/place.ts';
@@ -32,6 +34,7 @@ import { followSettings, leastW } from './ring-settings.ts';
 export interface RingParts extends Parts {
   readonly membership: Membership;
   readonly succession: Succession;
+  readonly terms: Terms;
   readonly lastMessages: LastMessages;
   /** See `SuccessionPorts`. */
   readonly sentUnits: UnderWay;
@@ -206,6 +209,13 @@ function partsOf(needed: Needed, made: Made): RingParts {
       deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
       underWay,
       longWaits: needed.longWaits,
+    }),
+    holdBack: new HoldBack({
+      system,
+      coordinatorOf: (slot) => ring.coordinatorOf(slot),
+      isFilledSoon: (slot) => isFilledSoon(made, slot),
+      isChanging: () => made.succession.isChanging,
+      timeoutMs: () => settings().timeoutMs,
     }),
     damage: new Damage(needed.store),
     undelivered: new Undelivered(),

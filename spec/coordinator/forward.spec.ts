@@ -102,14 +102,9 @@ describe('a forwarded write', () => {
       answer.fail(sent === 1 ? new PeerError('lost') : new PeerError('refused', ceased));
       return answer;
     };
-    const succession = {
-      ...parts.succession,
-      // This node stands still as well, and does not coordinate before the time is over.
-      get change() {
-        return sent > 1 ? new Deferred<void>() : undefined;
-      },
-    };
-    const changed = { ...parts, succession, transport: { ...parts.transport, call } };
+    // This node stands still as well, and does not coordinate before the time is over.
+    Object.defineProperty(parts.succession, 'isChanging', { get: () => sent > 1 });
+    const changed = { ...parts, transport: { ...parts.transport, call } };
     const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
       isBatched: false,
     });

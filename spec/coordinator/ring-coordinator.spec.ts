@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { Deferred } from '../../lib/base/later.ts';
 import { DigestReads } from '../../lib/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../lib/coordinator/ring-coordinator.ts';
 import { type SmallNode, SmallWorld } from './small-world.ts';
@@ -18,18 +17,15 @@ describe('a write of a client', () => {
       const { slot } = world.node('a').parts.locator.locate(0, key);
       const decides = ({ parts: { ring } }: SmallNode) => ring.coordinatorOf(slot) === ring.self;
       const { parts, operations } = [...world.nodes.values()].find(decides) as SmallNode;
-      const change = new Deferred<void>();
-      const succession = { ...parts.succession, change: change as Deferred<void> | undefined };
-      const changed = { ...parts, succession };
-      const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
+      Object.assign(parts.succession, { isChanging: true });
+      const here = new RingCoordinator(parts, operations, new DigestReads(parts), {
         isBatched: false,
       });
       const written = Promise.resolve(here.update(0, key, update));
       await world.time.advance(100);
       const place = parts.locator.locate(0, key);
       expect((await world.wholeOf(place)).siblings).to.have.length(0);
-      succession.change = undefined;
-      change.settle();
+      Object.assign(parts.succession, { isChanging: false });
       await world.time.run(written);
       expect((await world.wholeOf(place)).siblings).to.have.length(1);
       await world.end();

@@ -2,6 +2,7 @@
  * A few nodes with storage, layouts and handlers, and a network that is nothing but calls: for what
  * moves records from one to another. Layouts are given to them; nobody gossips or votes.
  */
+
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Deferred, outcomeOf } from '../../lib/base/later.ts';
@@ -18,6 +19,7 @@ import { PeerService } from '../../lib/coordinator/peer-service.ts';
 import { DigestReads } from '../../lib/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../lib/coordinator/reads/element-reads.ts';
 import { ownAbilities } from '../../lib/coordinator/succession/capabilities.ts';
+import { HoldBack } from '../../lib/coordinator/succession/hold-back.ts';
 import { RingView } from '../../lib/coordinator/succession/ring-view.ts';
 import { UnderWay } from '../../lib/coordinator/succession/under-way.ts';
 import { WriteCoordinator } from '../../lib/coordinator/writes/write-coordinator.ts';
@@ -251,18 +253,25 @@ export class SmallNode {
       expiries: new Expiries(system, () => world.spreadMs),
       damage: new Damage(rig.store),
       lastMessages: { areRecent: false, arrived: undefined },
-      terms: { changes: 0, hasNewMember: false, awaits: () => false, begins: () => false },
+      terms: { changes: 0, hasNewMember: false, awaits: () => false },
       succession: {
         isServing: true,
         isServingSoon: true,
         isLending: true,
-        change: undefined,
+        isChanging: false,
         run: (operation) => operation(),
         hasCeasedSince: () => false,
         stoodStillSince: () => false,
         goesOn: () => undefined,
         isElsewhere: (heldMs = 0) => heldMs > 600,
       },
+      holdBack: new HoldBack({
+        system,
+        coordinatorOf: (slot) => this.parts.ring.coordinatorOf(slot),
+        isFilledSoon: () => false,
+        isChanging: () => this.parts.succession.isChanging,
+        timeoutMs: () => 500,
+      }),
       hedge: new DelayLine(system, () => 80),
       deadline: new DelayLine(system, () => 500),
     };

@@ -101,3 +101,16 @@ describe('throttle', () => {
     expect(throttle.isFull).to.equal(false);
   });
 });
+
+describe('an operation that has had its turn and could not use it', () => {
+  it('gets the next room before those that wait for the first time, the earliest first', () => {
+    const throttle = of(1);
+    const open = new Deferred<void>();
+    void throttle.run(0, () => open);
+    const order: string[] = [];
+    throttle.room(0).then(() => order.push('new'));
+    for (const number of [2, 3, 1]) throttle.room(0, number).then(() => order.push(`${number}`));
+    open.settle();
+    expect(order).to.deep.equal(['1', '2', '3', 'new']);
+  });
+});

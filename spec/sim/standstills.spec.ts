@@ -36,6 +36,29 @@ function standStill(ring: SimRing, node: number, afterMs: number): void {
   timers.after(afterMs + standstillMs, () => ring.resume(node));
 }
 
+async function slowRing(nodes: number): Promise<SimRing> {
+  let delayMs = 1;
+  const ring = await new SimRing(91, { nodes, network: { delayMs: () => delayMs } }).found();
+  // Step by step, or it would be a silence.
+  for (; delayMs < 60; delayMs += 10) await ring.time.advance(100);
+  return ring;
+}
+
+/** One connection makes some keys longer; answers with the replies for each, in their order. */
+async function lengthsBy(ring: SimRing, node: number, verb: string): Promise<unknown[][]> {
+  const session = ring.session(node);
+  const replies = Array.from({ length: 16 }, (): PromiseLike<unknown>[] => []);
+  for (let round = 0; round < 40; round += 1) {
+    for (const [key, ofKey] of replies.entries()) {
+      ofKey.push(ring.begin(node, session, verb, `key ${key}`, 'x'));
+    }
+    await ring.time.advance(2 * everyMs);
+  }
+  return ring.time.run(Promise.all(replies.map((ofKey) => Promise.all(ofKey))));
+}
+
+const oneToForty = Array.from({ length: 40 }, (_, at) => at + 1);
+
 describe('nodes that stand still, on a network or machine that is slow,', () => {
   for (const [times, which] of [
     [[200], 'one alone'],
@@ -46,12 +69,37 @@ describe('nodes that stand still, on a network or machine that is slow,', () => 
     [[300, 200, 250], 'all, one after another'],
   ] as const) {
     it(`do not wait for writes that wait for them: ${which}`, async () => {
-      let delayMs = 1;
-      const ring = await new SimRing(91, { nodes: 3, network: { delayMs: () => delayMs } }).found();
-      // Step by step, or it would be a silence.
-      for (; delayMs < 60; delayMs += 10) await ring.time.advance(100);
+      const ring = await slowRing(3);
       for (const [node, afterMs] of times.entries()) standStill(ring, node, afterMs);
       expect(await complaintsOf(ring, [0, 1, 2])).to.deep.equal([]);
+    });
+  }
+
+  for (const verb of ['APPEND', 'RPUSH']) {
+    for (const [times, which] of [
+      [[200], 'one alone'],
+      [[200, 200], 'two together'],
+      [[200, 200, 200], 'all owners of a key'],
+    ] as const) {
+      it(`refuse no ${verb} of a connection to another node, and keep its order: ${which}`, async () => {
+        const ring = await slowRing(5);
+        for (const [node, afterMs] of times.entries()) standStill(ring, node, afterMs);
+        for (const lengths of await lengthsBy(ring, 4, verb)) {
+          expect(lengths).to.deep.equal(oneToForty);
+        }
+      });
+    }
+  }
+});
+
+describe('owners that have all handed over, on a fast network,', () => {
+  for (const verb of ['APPEND', 'RPUSH']) {
+    it(`let ${verb} wait until one of them has taken over`, async () => {
+      const ring = await new SimRing(91, { nodes: 5 }).found();
+      for (const node of [0, 1, 2]) standStill(ring, node, 200 + 20 * node);
+      for (const lengths of await lengthsBy(ring, 4, verb)) {
+        expect(lengths).to.deep.equal(oneToForty);
+      }
     });
   }
 });

@@ -3,6 +3,7 @@
  * sockets, the real directives. `Frame` puts the real dispatcher and command table over them and a
  * coordinator in memory.
  */
+
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { isLater, type Later, nothing } from '../../lib/base/later.ts';
 import { contextCodec } from '../../lib/causal/context.ts';
@@ -23,6 +24,7 @@ import { Saves } from '../../lib/commands/saves.ts';
 import { Session } from '../../lib/commands/session.ts';
 import { Users } from '../../lib/commands/users.ts';
 import { Config } from '../../lib/config/config.ts';
+import { HoldBack } from '../../lib/coordinator/succession/hold-back.ts';
 import {
   Bulk,
   ErrorReply,
@@ -262,6 +264,13 @@ export class Frame {
       severalMembers: this.coordinator.quorum().n > 1,
       stoodStillSince: () => false,
       wayChanges: () => 0,
+      holdBack: new HoldBack({
+        system,
+        coordinatorOf: () => 0,
+        isFilledSoon: () => false,
+        isChanging: () => false,
+        timeoutMs: () => 5000,
+      }),
       delegate: (peer, body) => this.delegate(peer, body),
       version: '0.1.0',
       clientPort: 6379,

@@ -14,6 +14,7 @@ import type { LongWaits } from '../../runtime/long-waits.ts';
 import type { System } from '../../runtime/ports.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Transport } from '../../transport/transport.ts';
+import type { HoldBack } from '../succession/hold-back.ts';
 import type { LastMessages } from '../succession/last-messages.ts';
 import type { RingView } from '../succession/ring-view.ts';
 import type { Succession } from '../succession/succession.ts';
@@ -84,13 +85,22 @@ export interface Parts {
   readonly undelivered: Undelivered;
   readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
   /** Which other members coordinate. */
-  readonly terms: Pick<Terms, 'awaits' | 'begins' | 'changes' | 'hasNewMember'>;
+  readonly terms: Pick<Terms, 'awaits' | 'changes' | 'hasNewMember'>;
   /** Whether this node does. */
   readonly succession: Pick<
     Succession,
-    | ('change' | 'isElsewhere' | 'isLending' | 'isServing' | 'isServingSoon' | 'run' | 'goesOn')
+    | (
+        | 'isChanging'
+        | 'isElsewhere'
+        | 'isLending'
+        | 'isServing'
+        | 'isServingSoon'
+        | 'run'
+        | 'goesOn'
+      )
     | ('hasCeasedSince' | 'stoodStillSince')
   >;
+  readonly holdBack: HoldBack;
   /** Waits as long as a healthy node takes to answer. */
   readonly hedge: DelayLine;
   /** Waits for `request-timeout-ms`. */

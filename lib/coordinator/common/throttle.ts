@@ -39,6 +39,8 @@ export class Throttle {
   readonly #clock: Clock;
   readonly #options: ThrottleOptions;
   readonly #waiting = new Fifo<() => void>();
+  /** Those that have had their turn and could not use it; they come before the others. */
+  readonly #returning: { readonly number: number; readonly begin: () => void }[] = [];
   #room: number;
   #open = 0;
   #isBeginning = false;
@@ -62,30 +64,34 @@ export class Throttle {
 
   /** Begins now, or in its turn. */
   run<T>(slot: number, start: () => Later<T>): Later<T> {
-    if (!this.isFull) return this.#begin(slot, start);
-    return this.room(slot).then(() => this.#begin(slot, start));
+    if (!this.isFull) return this.runNow(slot, start);
+    return this.room(slot).then(() => this.runNow(slot, start));
   }
 
-  /** Begins anew now, however full it is: it had its room until this turn. */
-  runAgain<T>(slot: number, start: () => Later<T>): Later<T> {
-    return this.#begin(slot, start);
+  /** Begins now: the caller has seen that there is room. */
+  runNow<T>(slot: number, start: () => Later<T>): Later<T> {
+    const beganMs = this.#clock.monotonicMs();
+    return this.#follow(slot, begun(start), beganMs);
   }
 
-  /** Settles when one more operation may begin, in that very turn. */
-  room(slot: number): Deferred<void> {
+  /**
+   * Settles when one more operation may begin, in that very turn. `number`: of one that has had its
+   * turn before; the lowest goes first.
+   */
+  room(slot: number, number?: number): Deferred<void> {
     const room = new Deferred<void>();
     const { longWaits } = this.#options;
     const sinceMs = longWaits.nowMs;
-    this.#waiting.push(() => {
+    const begin = (): void => {
       longWaits.note('queue', slot, sinceMs);
       room.settle();
-    });
+    };
+    if (number === undefined) this.#waiting.push(begin);
+    else {
+      const before = this.#returning.findLastIndex((one) => one.number < number);
+      this.#returning.splice(before + 1, 0, { number, begin });
+    }
     return room;
-  }
-
-  #begin<T>(slot: number, start: () => Later<T>): Later<T> {
-    const beganMs = this.#clock.monotonicMs();
-    return this.#follow(slot, begun(start), beganMs);
   }
 
   #follow<T>(slot: number, answer: Later<T>, beganMs: number): Later<T> {
@@ -111,7 +117,9 @@ export class Throttle {
   #beginWaiting(): void {
     if (this.#isBeginning) return;
     this.#isBeginning = true;
-    while (!this.isFull && this.#waiting.length > 0) this.#waiting.shift()?.();
+    while (!this.isFull && this.#returning.length + this.#waiting.length > 0) {
+      (this.#returning.shift()?.begin ?? this.#waiting.shift())?.();
+    }
     this.#isBeginning = false;
   }
 
@@ -148,7 +156,7 @@ class Operation implements Listener<unknown> {
     this.#throttle.end(this);
   }
 
-  /** It may begin anew in this very turn, before those that wait. */
+  /** It may join the hold-back queue in this very turn, before those that wait. */
   onError(): void {
     this.#throttle.end(this, 'soon');
   }

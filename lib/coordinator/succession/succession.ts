@@ -85,9 +85,9 @@ export class Succession {
   #told: Term = 0;
   /** Settles when this node coordinates, fails when it has handed over; undefined: it does. */
   #turn: Deferred<void> | undefined = new Deferred();
-  /** Writes of this node's clients begin after it, by the routes of then. */
-  #change: Deferred<void> | undefined;
-  /** Grows whenever such a change begins or ends. */
+  /** The number of the take-over or hand-over that is under way; 0: none. */
+  #change = 0;
+  /** Grows whenever the routes of writes may have changed by one. */
   changes = 0;
   #ranAtMs = 0;
   #shownAtMs = 0;
@@ -145,6 +145,11 @@ export class Succession {
     return this.#attempt?.isAlmostOver === true || this.isServing;
   }
 
+  /** Whether it hands over or takes over, and is going to run what comes after that. */
+  get isReturning(): boolean {
+    return !this.#isStopping && !this.isServing;
+  }
+
   /** Whether it lends its keys to units of work, those of this node included. */
   get isLending(): boolean {
     return this.isServing || this.#isNeeded;
@@ -193,9 +198,9 @@ export class Succession {
     return heldMs > standstillShare * this.#ports.silenceMs;
   }
 
-  /** While it is there, writes of this node's clients wait until it settles. */
-  get change(): PromiseLike<void> | undefined {
-    return this.#change;
+  /** Whether it takes over or hands over. Writes of its clients begin by the routes after that. */
+  get isChanging(): boolean {
+    return this.#change !== 0;
   }
 
   /**
@@ -350,6 +355,7 @@ export class Succession {
     await this.#inTime(stoodStill ? this.#decided() : this.#finished());
     this.#isFinishing = false;
     this.#isNeeded = false;
+    this.changes += 1;
     // Nothing of what it had begun is decided any more: others may begin it anew.
     this.#ceasedAtMs = this.#ports.system.clock.monotonicMs();
     this.#told += this.#told % 2;
@@ -390,16 +396,15 @@ export class Succession {
     return atMost(this.#ports.system.timers, finishMs, finished);
   }
 
-  #beginChange(): Deferred<void> {
-    this.#change = new Deferred();
+  #beginChange(): number {
     this.changes += 1;
+    this.#change = this.changes;
     return this.#change;
   }
 
-  #endChange(change: Deferred<void>): void {
-    if (this.#change === change) this.#change = undefined;
+  #endChange(change: number): void {
+    if (this.#change === change) this.#change = 0;
     this.changes += 1;
-    change.settle();
   }
 
   #pause(ms: number): Promise<void> {

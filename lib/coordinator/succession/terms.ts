@@ -72,6 +72,10 @@ export class Terms {
     return (this.#members[member]?.term ?? 0) === 0;
   }
 
+  hasChangedWithin(member: number, ms: number): boolean {
+    return this.awaits(member, this.#clock.monotonicMs() - ms);
+  }
+
   /** Whether the member may still wait for what this node had begun by then. */
   awaits(member: number, begunAtMs: number): boolean {
     return (this.#members[member]?.sinceMs ?? begunAtMs) > begunAtMs;

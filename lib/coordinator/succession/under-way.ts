@@ -21,17 +21,6 @@ export class Cohort {
   isClosed = false;
   /** How many wait for the answer to a write that they have forwarded, by member and slot. */
   readonly #forwards = new Map<number, number>();
-  #unrouted = 0;
-
-  /** An operation chooses its node only after this wait, by the routes of then. */
-  unroutedUntil(wait: Deferred<void>): Deferred<void> {
-    this.#unrouted += 1;
-    const end = (): void => {
-      this.#unrouted -= 1;
-    };
-    wait.listen(end, end);
-    return wait;
-  }
 
   /** An operation has forwarded a write (1), or has the answer (-1). */
   countForward(member: number, slot: number, change: 1 | -1): void {
@@ -41,9 +30,9 @@ export class Cohort {
     else this.#forwards.set(at, count);
   }
 
-  /** Whether all that have chosen their node wait for forwarded writes of this kind. */
+  /** Whether all of them wait for forwarded writes of this kind. */
   hasOnlyForwards(isOfKind: ForwardKind): boolean {
-    let left = this.open - this.#unrouted;
+    let left = this.open;
     for (const [at, count] of this.#forwards) {
       if (isOfKind(Math.floor(at / slotCount), at % slotCount)) left -= count;
     }
@@ -80,7 +69,7 @@ export class UnderWay {
     return answer;
   }
 
-  /** As `settled`, without those that wait for a forwarded write of this kind, or for routes. */
+  /** As `settled`, without those that wait for a forwarded write of this kind. */
   async settledBut(isOfKind: ForwardKind, timers: Timers): Promise<void> {
     const settled = this.settled();
     const begun = [...this.#earlier];

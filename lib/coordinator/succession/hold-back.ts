@@ -1,0 +1,140 @@
+/**
+ * The hold-back queue of the requests that this node sends to the coordinators of their keys. One
+ * that hands over refuses what it has not begun, and that is sent again, maybe several times. No
+ * later request may get there first: the commands of one connection would change their order.
+ *
+ *   all unanswered requests of a slot were sent while it had one and the same coordinator
+ *
+ * So a request waits here if it was refused, if its slot has got another coordinator or has none,
+ * or if an earlier one waits. Once all of the slot are answered, they go in the order in which they
+ * came.
+ */
+import { RedisError } from '../../base/errors.ts';
+import { Deferred, isLater, type Later, tell } from '../../base/later.ts';
+import type { System } from '../../runtime/ports.ts';
+import { ceased } from './succession.ts';
+
+const lookMs = 10;
+
+export interface HoldBackPorts {
+  readonly system: Pick<System, 'clock' | 'timers'>;
+  /** undefined: no owner acts. */
+  coordinatorOf(slot: number): number | undefined;
+  /** See `vacancy.ts`. */
+  isFilledSoon(slot: number): boolean;
+  /** This node takes over or hands over, after which requests may go elsewhere. */
+  isChanging(): boolean;
+  /** `request-timeout-ms`. */
+  timeoutMs(): number;
+}
+
+/** The place of a request in the order, which it keeps however often it is sent. */
+export interface Ticket {
+  readonly number: number;
+  readonly slots: readonly number[];
+  /** When it came, by the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+interface Waiting {
+  readonly ticket: Ticket;
+  readonly turn: Deferred<void>;
+}
+
+interface Unanswered {
+  readonly coordinator: number | undefined;
+  count: number;
+}
+
+export class HoldBack {
+  readonly #ports: HoldBackPorts;
+  readonly #unanswered = new Map<number, Unanswered>();
+  #waiting: Waiting[] = [];
+  /** The number of the earliest request that waits, by slot. */
+  readonly #earliest = new Map<number, number>();
+  #tickets = 0;
+
+  constructor(ports: HoldBackPorts) {
+    this.#ports = ports;
+  }
+
+  ticket(slots: readonly number[]): Ticket {
+    this.#tickets += 1;
+    return { number: this.#tickets, slots, sinceMs: this.#ports.system.clock.monotonicMs() };
+  }
+
+  /** Whether it may be sent in this turn. */
+  admits({ number, slots }: Ticket): boolean {
+    for (const slot of slots) {
+      if ((this.#earliest.get(slot) ?? number) < number) return false;
+      const coordinator = this.#ports.coordinatorOf(slot);
+      if (coordinator === undefined && this.#ports.isFilledSoon(slot)) return false;
+      const unanswered = this.#unanswered.get(slot);
+      if (unanswered !== undefined && unanswered.coordinator !== coordinator) return false;
+    }
+    // Last, because asking for a coordinator may notice a standstill, which begins a change.
+    return !this.#ports.isChanging();
+  }
+
+  /** Counts a request that is sent in this turn, until it is answered. */
+  watch({ slots }: Ticket, answer: Later<unknown>): void {
+    if (!isLater(answer)) return;
+    for (const slot of slots) this.#count(slot, 1);
+    const end = (): void => {
+      for (const slot of slots) this.#count(slot, -1);
+    };
+    tell(answer, { onValue: end, onError: end });
+  }
+
+  /** Settles when it may be sent, in that very turn; fails when its time is over. */
+  turnOf(ticket: Ticket): Deferred<void> {
+    if (this.#waiting.length === 0) this.#lookSoon();
+    const waiting = { ticket, turn: new Deferred<void>() };
+    this.#hold(waiting);
+    return waiting.turn;
+  }
+
+  #count(slot: number, change: 1 | -1): void {
+    const unanswered = this.#unanswered.get(slot);
+    if (unanswered === undefined) {
+      this.#unanswered.set(slot, { coordinator: this.#ports.coordinatorOf(slot), count: 1 });
+      return;
+    }
+    unanswered.count += change;
+    if (unanswered.count === 0) this.#unanswered.delete(slot);
+  }
+
+  #hold(waiting: Waiting): void {
+    const { number, slots } = waiting.ticket;
+    this.#waiting.push(waiting);
+    for (const slot of slots) {
+      this.#earliest.set(slot, Math.min(number, this.#earliest.get(slot) ?? number));
+    }
+  }
+
+  #lookSoon(): void {
+    this.#ports.system.timers.after(lookMs, () => this.#look());
+  }
+
+  #look(): void {
+    const lateMs = this.#ports.system.clock.monotonicMs() - this.#ports.timeoutMs();
+    const all = this.#waiting.sort((a, b) => a.ticket.number - b.ticket.number);
+    this.#waiting = [];
+    this.#earliest.clear();
+    const leaving: Waiting[] = [];
+    for (const one of all) {
+      if (one.ticket.sinceMs < lateMs || this.#isDue(one.ticket)) leaving.push(one);
+      else this.#hold(one);
+    }
+    if (this.#waiting.length > 0) this.#lookSoon();
+    for (const { ticket, turn } of leaving) {
+      if (ticket.sinceMs < lateMs) turn.fail(new RedisError(ceased));
+      else turn.settle();
+    }
+  }
+
+  /** What is unanswered may still be refused, and have come earlier. */
+  #isDue(ticket: Ticket): boolean {
+    return !ticket.slots.some((slot) => this.#unanswered.has(slot)) && this.admits(ticket);
+  }
+}
