@@ -186,7 +186,10 @@ export class RingUnits implements Units {
         return answer;
       },
       commit: (outcome: Outcome) => {
-        if (isHeldUp && outcome.changed.length + outcome.flushes.size > 0) throw heldUp;
+        // A peer sends refused writes again, and a read behind them must not be answered before.
+        const isForPeer = life.recipient?.isElsewhere === true;
+        const changes = outcome.changed.length + outcome.flushes.size;
+        if (isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
         renew(outcome.changed.length);
         const terms = { loan: loan?.id ?? 0, w, life };
         return decisions.watch(underWay.watch(this.#commits.commit(outcome, terms)));

@@ -103,3 +103,18 @@ describe('owners that have all handed over, on a fast network,', () => {
     });
   }
 });
+
+describe('a read behind a write of its connection', () => {
+  it('sees that write, though an owner stood still with both under way', async () => {
+    const ring = await slowRing(3);
+    const session = ring.session(1);
+    const keys = Array.from({ length: 16 }, (_, at) => `list ${at}`);
+    const lengths = keys.map((key) => {
+      void ring.begin(1, session, 'RPUSH', key, 'x');
+      return ring.begin(1, session, 'LLEN', key);
+    });
+    // They have arrived, and wait for a quorum.
+    standStill(ring, 0, 90);
+    expect(await ring.time.run(Promise.all(lengths))).to.deep.equal(keys.map(() => 1));
+  });
+});
