@@ -213,6 +213,7 @@ function partsOf(needed: Needed, made: Made): RingParts {
     holdBack: new HoldBack({
       system,
       coordinatorOf: (slot) => ring.coordinatorOf(slot),
+      layout: () => ring.oldest,
       isFilledSoon: (slot) => isFilledSoon(made, slot),
       isChanging: () => made.succession.isChanging,
       timeoutMs: () => settings().timeoutMs,

@@ -8,10 +8,11 @@ const timeoutMs = 5000;
 
 function rig() {
   const time = new VirtualTime(1);
-  const ring = { coordinator: 1 as number | undefined, isFilledSoon: true };
+  const ring = { coordinator: 1 as number | undefined, layout: 1, isFilledSoon: true };
   const holdBack = new HoldBack({
     system: time.system(),
     coordinatorOf: () => ring.coordinator,
+    layout: () => ring.layout,
     isFilledSoon: () => ring.isFilledSoon,
     isChanging: () => false,
     timeoutMs: () => timeoutMs,
@@ -31,16 +32,18 @@ function rig() {
 }
 
 describe('the hold-back queue', () => {
-  it('admits requests beside unanswered ones while their slot has the same coordinator', () => {
-    const { ring, holdBack, send } = rig();
-    const answer = send(holdBack.ticket([7]));
-    const admits = (slot: number): boolean => holdBack.admits(holdBack.ticket([slot]));
-    expect(admits(7)).to.equal(true);
-    ring.coordinator = 2;
-    expect([admits(7), admits(8)]).to.deep.equal([false, true]);
-    answer.settle();
-    expect(admits(7)).to.equal(true);
-  });
+  for (const what of ['coordinator', 'layout'] as const) {
+    it(`admits requests beside unanswered ones of their slot while its ${what} is the same`, () => {
+      const { ring, holdBack, send } = rig();
+      const answer = send(holdBack.ticket([7]));
+      const admits = (slot: number): boolean => holdBack.admits(holdBack.ticket([slot]));
+      expect(admits(7)).to.equal(true);
+      ring[what] = 2;
+      expect([admits(7), admits(8)]).to.deep.equal([false, true]);
+      answer.settle();
+      expect(admits(7)).to.equal(true);
+    });
+  }
 
   it('lets requests go in the order in which they came, whichever was refused first', async () => {
     const { time, holdBack, left, wait, send } = rig();

@@ -102,3 +102,27 @@ describe('a plain SET', () => {
     await world.end();
   });
 });
+
+describe('plain writes of one key', () => {
+  it('are decided in the order in which they came, though only the first had to wait', async () => {
+    const place = placeOf('k', 0);
+    const world = await SmallWorld.of(1, 'abc');
+    const { operations, parts } = world.node('a');
+    const set = (text: string) => {
+      const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
+      const written = operations.overwrite(place, update, 3);
+      return written ?? operations.update(place, update, { w: 3, r: 1 }, undefined);
+    };
+    await world.time.run(Promise.resolve(set('in memory')));
+    let isDisputed = true;
+    Object.assign(parts.ring, { isDisputedFor: () => isDisputed });
+    const first = set('first');
+    await world.time.advance(10);
+    isDisputed = false;
+    parts.ring.changed();
+    await world.time.run(Promise.all([first, set('second')]));
+    const { siblings } = await world.wholeOf(place);
+    expect(winner(siblings)?.bytes.toString()).to.equal('second');
+    await world.end();
+  });
+});

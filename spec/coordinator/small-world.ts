@@ -268,6 +268,7 @@ export class SmallNode {
       holdBack: new HoldBack({
         system,
         coordinatorOf: (slot) => this.parts.ring.coordinatorOf(slot),
+        layout: () => this.parts.ring.oldest,
         isFilledSoon: () => false,
         isChanging: () => this.parts.succession.isChanging,
         timeoutMs: () => 500,

@@ -267,6 +267,7 @@ export class Frame {
       holdBack: new HoldBack({
         system,
         coordinatorOf: () => 0,
+        layout: () => 1,
         isFilledSoon: () => false,
         isChanging: () => false,
         timeoutMs: () => 5000,

@@ -5,7 +5,7 @@
  * write that waits longer than its client has certainly not happened.
  */
 import type { RedisError } from '../../base/errors.ts';
-import { Deferred } from '../../base/later.ts';
+import { Deferred, type Later } from '../../base/later.ts';
 import type { Place } from '../../records/place.ts';
 import type { Parts } from './parts.ts';
 import { tooFew } from './unanswered.ts';
@@ -38,25 +38,19 @@ export class RingWaits {
     throw shortage;
   }
 
-  /** Settles once W can be reached, or the time is over. */
-  reached(place: Place, w: number, limit: WaitLimit): Promise<void> {
-    return this.#waitWhile(() => this.mustWait(place, w), limit);
-  }
-
   /**
-   * Settles once no member that is there coordinates by a layout before this one, or the time is
-   * over.
+   * Settles once W can be reached and no member that is there coordinates by a layout before this
+   * one, or the time is over. That is in the very turn of the change, so no later write overtakes.
    */
-  undisputed(version: number, limit: WaitLimit): Promise<void> {
-    return this.#waitWhile(() => this.#parts.ring.isDisputedFor(version), limit);
-  }
-
-  /** Looks again with every change of the ring. */
-  async #waitWhile(mustWait: () => boolean, limit: WaitLimit): Promise<void> {
+  untilReady(place: Place, w: number, version: number, limit: WaitLimit): Later<void> {
     const { ring } = this.#parts;
+    if (limit.isOver || !(this.mustWait(place, w) || ring.isDisputedFor(version))) return undefined;
+    const changed = new Deferred<void>();
+    const goOn = (): void => changed.settle();
     limit.over ??= new Deferred();
-    const { over } = limit;
-    while (!limit.isOver && mustWait()) await Promise.race([ring.nextChange(), over]);
+    limit.over.listen(goOn, goOn);
+    ring.nextChange().listen(goOn, goOn);
+    return changed.then(() => this.untilReady(place, w, version, limit));
   }
 
   /** What the client is told if W copies are not possible. */

@@ -9,6 +9,10 @@ import type { Place } from '../../records/place.ts';
 export class Undecided {
   readonly #writes = new Map<string, Set<Deferred<void>>>();
 
+  has(place: Place): boolean {
+    return this.#writes.size > 0 && this.#writes.has(place.id);
+  }
+
   /** The caller settles what this returns, through `end`. */
   begin({ id }: Place): Deferred<void> {
     const write = new Deferred<void>();

@@ -3,10 +3,10 @@
  * that hands over refuses what it has not begun, and that is sent again, maybe several times. No
  * later request may get there first: the commands of one connection would change their order.
  *
- *   all unanswered requests of a slot were sent while it had one and the same coordinator
+ *   all unanswered requests of a slot were sent by one layout, while it had one coordinator
  *
- * So a request waits here if it was refused, if its slot has got another coordinator or has none,
- * or if an earlier one waits. Once all of the slot are answered, they go in the order in which they
+ * So a request waits here if it was refused, if either has changed or there is no coordinator, or
+ * if an earlier one waits. Once all of the slot are answered, they go in the order in which they
  * came.
  */
 import { RedisError } from '../../base/errors.ts';
@@ -20,6 +20,8 @@ export interface HoldBackPorts {
   readonly system: Pick<System, 'clock' | 'timers'>;
   /** undefined: no owner acts. */
   coordinatorOf(slot: number): number | undefined;
+  /** The version that requests go by; coordinators refuse older ones. */
+  layout(): number;
   /** See `vacancy.ts`. */
   isFilledSoon(slot: number): boolean;
   /** This node takes over or hands over, after which requests may go elsewhere. */
@@ -43,6 +45,7 @@ interface Waiting {
 
 interface Unanswered {
   readonly coordinator: number | undefined;
+  readonly layout: number;
   count: number;
 }
 
@@ -70,7 +73,9 @@ export class HoldBack {
       const coordinator = this.#ports.coordinatorOf(slot);
       if (coordinator === undefined && this.#ports.isFilledSoon(slot)) return false;
       const unanswered = this.#unanswered.get(slot);
-      if (unanswered !== undefined && unanswered.coordinator !== coordinator) return false;
+      if (unanswered === undefined) continue;
+      if (unanswered.coordinator !== coordinator) return false;
+      if (unanswered.layout !== this.#ports.layout()) return false;
     }
     // Last, because asking for a coordinator may notice a standstill, which begins a change.
     return !this.#ports.isChanging();
@@ -97,7 +102,8 @@ export class HoldBack {
   #count(slot: number, change: 1 | -1): void {
     const unanswered = this.#unanswered.get(slot);
     if (unanswered === undefined) {
-      this.#unanswered.set(slot, { coordinator: this.#ports.coordinatorOf(slot), count: 1 });
+      const coordinator = this.#ports.coordinatorOf(slot);
+      this.#unanswered.set(slot, { coordinator, layout: this.#ports.layout(), count: 1 });
       return;
     }
     unanswered.count += change;

@@ -42,10 +42,10 @@ export interface ForwardPlan<T> {
 }
 
 /**
- * The coordinator has handed over before it began the write, which is to begin anew. A node that
- * takes over waits for the writes that others began before, so none of those may wait for that
- * node. The message is for the client if nothing comes of it: another candidate may have been sent
- * the write before, and have run it.
+ * The coordinator has handed over before it began the write, or goes by a newer layout, so the
+ * write is to begin anew (`hold-back.ts`). A node that takes over waits for the writes that others
+ * began before, so none of those may wait for that node. The message is for the client if nothing
+ * comes of it: another candidate may have been sent the write before, and have run it.
  */
 export class HandedOver extends RedisError {}
 
@@ -186,6 +186,10 @@ class Forwarding<T> {
     const { ring } = this.#parts;
     if (!this.answer.pending) return;
     if (ring.oldest > this.#version) {
+      if (this.#plan.mayBeginAnew) {
+        this.#handedOver();
+        return;
+      }
       this.#version = ring.oldest;
       this.#tried = [];
       this.#body = restamped(this.#body, ring.oldest);

@@ -187,14 +187,10 @@ export class QuorumWrite implements WaitLimit {
     }
   }
 
-  async #reachable(): Promise<void> {
+  #reachable(): Later<void> {
     // What has been written once cannot be refused any more.
-    if (!this.#isFirstRound) return;
-    const { waits, parts } = this.#tools;
-    const { ring } = parts;
-    const { w } = this.#plan;
-    if (waits.mustWait(this.#place, w)) await waits.reached(this.#place, w, this);
-    if (ring.isDisputedFor(this.#layout)) await waits.undisputed(this.#layout, this);
+    if (!this.#isFirstRound) return undefined;
+    return this.#tools.waits.untilReady(this.#place, this.#plan.w, this.#layout, this);
   }
 
   /** undefined: it does not matter. */

@@ -72,10 +72,11 @@ export class WriteCoordinator {
    * more to it, so this is for `update`.
    */
   overwrite(place: Place, value: BlindSet, w: number): Later<UpdateResult> | undefined {
-    const { parts, waits, bundledWrites, lent } = this.#tools;
+    const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
     const { ring, replica, system, decisions } = parts;
     if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
-    if (!ring.isOwner(place.slot)) return undefined;
+    // It would overtake an earlier one that has had to wait.
+    if (!ring.isOwner(place.slot) || undecided.has(place)) return undefined;
     const written = replica.overwrite(place, value);
     if (written === undefined) return undefined;
     const startedAtMs = system.clock.monotonicMs();
