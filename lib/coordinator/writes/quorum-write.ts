@@ -89,6 +89,8 @@ interface Decided {
 
 /** Thrown by a decision on a collection before this node knows all of its elements. */
 const lacksElements = new Error('the elements of a key have to be read first');
+/** Thrown by a decision before that of an earlier write of its key (`undecided.ts`). */
+const comesLater = new Error('an earlier write of the key has to decide first');
 
 export class QuorumWrite implements WaitLimit {
   isOver = false;
@@ -110,6 +112,10 @@ export class QuorumWrite implements WaitLimit {
   readonly #layout: number;
   /** Whose share this node keeps, by that layout: its earlier writes of the key lie there. */
   readonly #share: number;
+  /** Settles once it has decided. */
+  readonly #undecided = new Deferred<void>();
+  /** undefined: it is in no line of its key. */
+  #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
   #knowsElements = false;
   #isMended = false;
   /** The answer, if it is an error. */
@@ -178,12 +184,12 @@ export class QuorumWrite implements WaitLimit {
   /** Until it has decided, a unit of work that wants the key for itself waits. */
   async #decideInTurn(): Promise<Decided> {
     const { undecided } = this.#tools;
-    const underWay = undecided.begin(this.#place);
+    undecided.begin(this.#place, this.#undecided);
     try {
       await this.#reachable();
       return await this.#decideOn(await this.#known());
     } finally {
-      undecided.end(this.#place, underWay);
+      undecided.end(this.#place, this.#undecided);
     }
   }
 
@@ -215,12 +221,13 @@ export class QuorumWrite implements WaitLimit {
 
   /**
    * Gets what a decision has lacked, once: the elements that a quorum knows of, or a sound record
-   * in the place of a damaged one.
+   * in the place of a damaged one; or waits for its turn.
    */
   async #supply(error: unknown, known: Known | undefined): Promise<void> {
     const { elements, parts } = this.#tools;
     const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
-    if (error === lacksElements) {
+    if (error === comesLater) await this.#inLine?.behind;
+    else if (error === lacksElements) {
       // Elements count as seen only under a key that shows them.
       for (const record of this.#elsewhere(known)) await parts.replica.absorb(this.#place, record);
       await elements.confirm(this.#place, r);
@@ -235,7 +242,13 @@ export class QuorumWrite implements WaitLimit {
   #decideOnAll(current: Current, known: Known | undefined): Decision<UpdateResult> {
     const isOwner = this.#share === this.#tools.parts.ring.self;
     const records = [current.record, ...this.#elsewhere(known)];
-    if (isOwner && !this.#knowsElements && records.some(holdsCollection)) throw lacksElements;
+    const lacks = isOwner && !this.#knowsElements && records.some(holdsCollection);
+    const { undecided } = this.#tools;
+    if (lacks || undecided.hasLine(this.#place)) {
+      this.#inLine ??= { behind: undecided.joinLine(this.#place, this.#undecided) };
+    }
+    if (lacks) throw lacksElements;
+    if (this.#inLine?.behind?.pending === true) throw comesLater;
     return known === undefined ? this.#plan.decide(current) : this.#decideOnKnown(current, known);
   }
 
