@@ -10,7 +10,7 @@
  * Keys are compared by a hash: two keys with the same hash wait for each other needlessly.
  */
 import { type Chained, Chains } from '../base/chains.ts';
-import { type Listener, tell } from '../base/later.ts';
+import { Deferred, type Listener, tell } from '../base/later.ts';
 
 /**
  * How a command reaches its keys.
@@ -55,9 +55,8 @@ class Flight implements Chained<Flight>, Listener<unknown> {
   next: Flight | undefined;
   readonly #all: Chains<Flight>;
   /** The turn of the latest command that had to wait, until it begins. */
-  #turn: Promise<unknown> | undefined;
-  #over: Promise<void> | undefined;
-  #end: (() => void) | undefined;
+  #turn: Deferred<void> | undefined;
+  #over: Deferred<void> | undefined;
   #open = 0;
 
   constructor(hash32: number, way: Way, all: Chains<Flight>) {
@@ -67,29 +66,23 @@ class Flight implements Chained<Flight>, Listener<unknown> {
   }
 
   /**
-   * A promise and not a Deferred, so that a thousand commands that wait for each other make no deep
-   * stack.
+   * What the next command that goes this way must wait for. Those that wait for the same begin in
+   * one turn, so by the same routes.
    */
-  get over(): Promise<void> {
-    this.#over ??= new Promise((resolve) => {
-      this.#end = resolve;
-    });
+  turnOf(way: Way): Deferred<void> | undefined {
+    if (this.goes(way)) return this.#turn;
+    this.#over ??= new Deferred();
     return this.#over;
-  }
-
-  /** What the next command that goes this way must wait for. */
-  turnOf(way: Way): Promise<unknown> | undefined {
-    return this.goes(way) ? this.#turn : this.over;
   }
 
   goes({ path, changes }: Way): boolean {
     return path === this.way.path && changes === this.way.changes;
   }
 
-  join(reply: PromiseLike<unknown>, turn: Promise<unknown> | undefined): void {
+  join(reply: PromiseLike<unknown>, turn: Deferred<void> | undefined): void {
     this.#open += 1;
     tell(reply, this);
-    if (turn === undefined) return;
+    if (turn === undefined || turn === this.#turn) return;
     this.#turn = turn;
     void turn.then(() => {
       if (this.#turn === turn) this.#turn = undefined;
@@ -100,7 +93,9 @@ class Flight implements Chained<Flight>, Listener<unknown> {
     this.#open -= 1;
     if (this.#open > 0) return;
     this.#all.remove(this);
-    this.#end?.();
+    const over = this.#over;
+    // Not at once, or a thousand commands that wait for each other would make a deep stack.
+    if (over !== undefined) void Promise.resolve().then(() => over.settle());
   }
 
   onError(): void {
@@ -126,16 +121,21 @@ export class KeysInFlight {
   }
 
   /** Settles once a command would overtake nothing; undefined: it may start now. */
-  turnOf(way: Way, keys: readonly Buffer[]): Promise<unknown> | undefined {
+  turnOf(way: Way, keys: readonly Buffer[]): Deferred<void> | undefined {
     if (this.isEmpty) return undefined;
-    let turns: Promise<unknown>[] | undefined;
+    let first: Deferred<void> | undefined;
+    let others: Set<Deferred<void>> | undefined;
     for (const key of keys) {
       const turn = this.#latest(hashOf(key))?.turnOf(way);
-      if (turn === undefined) continue;
-      turns ??= [];
-      turns.push(turn);
+      first ??= turn;
+      if (turn === undefined || turn === first) continue;
+      others ??= new Set();
+      others.add(turn);
     }
-    return turns && Promise.all(turns);
+    if (others === undefined) return first;
+    const all = new Deferred<void>();
+    void Promise.all([first, ...others]).then(() => all.settle());
+    return all;
   }
 
   /** A command is in flight until its reply is here. `turn`: what it waits for, by `turnOf`. */
@@ -143,7 +143,7 @@ export class KeysInFlight {
     way: Way,
     keys: readonly Buffer[],
     reply: PromiseLike<unknown>,
-    turn: Promise<unknown> | undefined,
+    turn: Deferred<void> | undefined,
   ): void {
     for (const key of keys) {
       const hash32 = hashOf(key);

@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Deferred, isLater, type Later, nothing, outcomeOf } from '../../lib/base/later.ts';
-import type { AccessPath } from '../../lib/commands/in-flight.ts';
+import { type AccessPath, KeysInFlight } from '../../lib/commands/in-flight.ts';
 import type { Session } from '../../lib/commands/session.ts';
 import type { Reply } from '../../lib/protocol/reply.ts';
 import { Frame, plain } from '../support/fake-ports.ts';
@@ -236,5 +236,27 @@ describe('commands of one connection over a ring', () => {
     expect(frame.dispatcher.overlaps(session, words('GET k'))).to.equal(true);
     await reply;
     expect([session.inFlight, session.written]).to.deep.equal([undefined, undefined]);
+  });
+});
+
+describe('commands that have waited for the same earlier one', () => {
+  it('begin with nothing in between, such as a change of their routes', async () => {
+    const inFlight = new KeysInFlight();
+    const keys = words('key');
+    const earlier = new Deferred<void>();
+    inFlight.add({ path: 'read', changes: 0 }, keys, earlier, undefined);
+    const way = { path: 'unit', changes: 0 } as const;
+    const happened: unknown[] = [];
+    for (const number of [1, 2, 3]) {
+      const turn = inFlight.turnOf(way, keys);
+      turn?.then(() => {
+        happened.push(number);
+        queueMicrotask(() => happened.push('other'));
+      });
+      inFlight.add(way, keys, new Deferred(), turn);
+    }
+    earlier.settle();
+    await new Promise(setImmediate);
+    expect(happened).to.deep.equal([1, 2, 3, 'other', 'other', 'other']);
   });
 });

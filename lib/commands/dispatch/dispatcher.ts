@@ -166,20 +166,21 @@ export class Dispatcher implements Dispatch {
     return reply;
   }
 
-  async #answerThen(
-    turn: Promise<unknown>,
+  #answerThen(
+    turn: PromiseLike<void>,
     session: Session,
     entry: CommandEntry,
     args: readonly Buffer[],
-  ): Promise<Reply> {
+  ): PromiseLike<Reply> {
     const owned = ownAll(args);
     const sinceMs = this.#ports.system.clock.monotonicMs();
     const bytes = owned.reduce((sum, { length }) => sum + length, 0);
     const { inFlight } = session;
     if (inFlight !== undefined) inFlight.waitingBytes += bytes;
-    await turn;
-    if (inFlight !== undefined) inFlight.waitingBytes -= bytes;
-    return this.#answer(session, entry, owned, sinceMs);
+    return turn.then(() => {
+      if (inFlight !== undefined) inFlight.waitingBytes -= bytes;
+      return this.#answer(session, entry, owned, sinceMs);
+    });
   }
 
   /** `sinceMs`: of a request that has waited for others of its client. */
