@@ -1,6 +1,7 @@
 /**
  * The clients of this node that wait for keys (BLPOP, XREAD BLOCK, ...). Each joins the waiting
- * room at the first owner of its keys, and joins again wherever that has become another node.
+ * room at the first owner of its keys, and joins again wherever that has become another node,
+ * or may have forgotten it.
  */
 import { nothing } from '../base/later.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
@@ -29,6 +30,8 @@ interface Joined {
   readonly place: Place;
   readonly key: Buffer;
   owner: number;
+  /** The message may not have arrived. */
+  isUnsure: boolean;
 }
 
 interface Waiter {
@@ -41,14 +44,16 @@ interface Waiter {
   readonly called: () => void;
 }
 
+type WaitParts = AskingParts & Pick<Parts, 'locator' | 'succession' | 'terms'>;
+
 export class KeyWaits {
-  readonly #parts: AskingParts & Pick<Parts, 'locator'>;
+  readonly #parts: WaitParts;
   readonly #room: WaitingRoom;
   readonly #waiters = new Map<number, Waiter>();
   #numbers = 0;
   #timer: Timer | undefined;
 
-  constructor(parts: AskingParts & Pick<Parts, 'locator'>, room: WaitingRoom) {
+  constructor(parts: WaitParts, room: WaitingRoom) {
     this.#parts = parts;
     this.#room = room;
   }
@@ -68,7 +73,8 @@ export class KeyWaits {
     const waiter: Waiter = {
       number: this.#numbers,
       keys: keys.map((key) => {
-        return { place: lastingPlace(locator.locate(db, key)), key, owner: noOwner };
+        const place = lastingPlace(locator.locate(db, key));
+        return { place, key, owner: noOwner, isUnsure: false };
       }),
       line,
       sinceMs: nowMs,
@@ -97,6 +103,7 @@ export class KeyWaits {
     const { ring, system } = this.#parts;
     const { place, owner } = joined;
     joined.owner = this.#ownerOf(place);
+    joined.isUnsure = false;
     if (owner !== joined.owner && owner !== noOwner) this.#leave(waiter, place, owner, false);
     waiter.joinedAtMs = system.clock.monotonicMs();
     const { number, line, sinceMs } = waiter;
@@ -106,7 +113,9 @@ export class KeyWaits {
     }
     const ageMs = waiter.joinedAtMs - sinceMs;
     const body = encodeJoin({ number, place, line, ageMs });
-    this.#tell(ring.idOf(joined.owner), unitKinds.join, body);
+    this.#tell(ring.idOf(joined.owner), unitKinds.join, body, () => {
+      joined.isUnsure = true;
+    });
   }
 
   #end(waiter: Waiter, taken: Buffer | undefined): void {
@@ -126,16 +135,32 @@ export class KeyWaits {
     else this.#tell(ring.idOf(owner), unitKinds.leave, encodeLeave(number, place, hasTaken));
   }
 
-  /** Clients whose keys have another first owner by now join there, and try again. */
+  /** Clients that the first owners of their keys may not know join there, and try again. */
   #look(): void {
     const nowMs = this.#parts.system.clock.monotonicMs();
     for (const waiter of [...this.#waiters.values()]) {
-      const moved = waiter.keys.filter(({ place, owner }) => this.#ownerOf(place) !== owner);
+      const moved = waiter.keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
       const isOld = nowMs - waiter.joinedAtMs > renewMs;
       if (moved.length === 0 && !isOld) continue;
       for (const joined of isOld ? waiter.keys : moved) this.#join(waiter, joined);
       waiter.called();
     }
+  }
+
+  /**
+   * An owner that has restarted has an empty room, and one that has taken this node for down has
+   * sent its clients away.
+   */
+  #mayBeUnknown(
+    { place, owner, isUnsure }: Joined,
+    { joinedAtMs }: Waiter,
+    nowMs: number,
+  ): boolean {
+    const { succession, terms } = this.#parts;
+    if (isUnsure || this.#ownerOf(place) !== owner) return true;
+    return (
+      terms.hasChangedWithin(owner, nowMs - joinedAtMs) || succession.stoodStillSince(joinedAtMs)
+    );
   }
 
   #ownerOf(place: Place): number {
@@ -144,8 +169,8 @@ export class KeyWaits {
   }
 
   /** What does not arrive is made up for by `#look`. */
-  #tell(peer: string, kind: number, body: Buffer): void {
+  #tell(peer: string, kind: number, body: Buffer, onLost: () => void = nothing): void {
     const { transport, settings } = this.#parts;
-    transport.call(peer, kind, body, settings().timeoutMs).listen(nothing, nothing);
+    transport.call(peer, kind, body, settings().timeoutMs).listen(nothing, onLost);
   }
 }

@@ -20,6 +20,10 @@ import type { WaitingRoom } from './waiting-room.ts';
 
 type ServiceParts = AskingParts & Pick<Parts, 'replica' | 'succession' | 'underWay'>;
 
+/** How often the call of a waiting client is repeated if it is lost, as with a broken link. */
+const callsAgain = 3;
+const callAgainMs = 100;
+
 export interface UnitServicePorts extends LoanPorts {
   /** The clients of this node that wait, and those of all nodes that wait for its keys. */
   readonly waits: KeyWaits;
@@ -122,10 +126,11 @@ export class UnitService {
     transport.handle(unitKinds.join, ({ from, body }) => {
       refuse(from, 'read');
       const { number, line, ageMs, place } = decodeJoin(own(body));
-      const call = (): void => {
+      const call = (timesLeft = callsAgain): void => {
         const message = encodeCall(number, place);
         transport.call(from, unitKinds.call, message, settings().timeoutMs).listen(nothing, () => {
-          room.leave(place.id, `${from}:${number}`, false);
+          if (timesLeft === 0) room.leave(place.id, `${from}:${number}`, false);
+          else system.timers.after(callAgainMs, () => call(timesLeft - 1));
         });
       };
       const sinceMs = system.clock.monotonicMs() - ageMs;

@@ -253,7 +253,7 @@ export class SmallNode {
       expiries: new Expiries(system, () => world.spreadMs),
       damage: new Damage(rig.store),
       lastMessages: { areRecent: false, arrived: undefined },
-      terms: { changes: 0, hasNewMember: false, awaits: () => false },
+      terms: { hasNewMember: false, awaits: () => false, hasChangedWithin: () => false },
       succession: {
         isServing: true,
         isServingSoon: true,

@@ -24,6 +24,8 @@ describe('a client that waits for a key', () => {
       system: time.system(),
       locator,
       settings: () => ({ timeoutMs: 5000 }),
+      succession: { stoodStillSince: () => false },
+      terms: { hasChangedWithin: () => false },
       ring: {
         self: 0,
         idOf: (member: number) => `n${member}`,

@@ -85,7 +85,7 @@ export interface Parts {
   readonly undelivered: Undelivered;
   readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
   /** Which other members coordinate. */
-  readonly terms: Pick<Terms, 'awaits' | 'changes' | 'hasNewMember'>;
+  readonly terms: Pick<Terms, 'awaits' | 'hasChangedWithin' | 'hasNewMember'>;
   /** Whether this node does. */
   readonly succession: Pick<
     Succession,

@@ -1,0 +1,45 @@
+/** Clients that wait for an element at another node than the first owner of its key. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
+
+/** Those that are still waiting a second after `push` has been answered. */
+async function sleepersAfter(ring: SimRing, trouble: (push: () => void) => Promise<void>) {
+  const waiting = new Set(keys);
+  for (const key of keys) {
+    ring.begin(0, ring.session(0), 'BLPOP', key, 0).then(() => waiting.delete(key));
+  }
+  await ring.time.advance(210);
+  const pushes: PromiseLike<unknown>[] = [];
+  await trouble(() => {
+    for (const key of keys) pushes.push(ring.begin(1, ring.session(1), 'RPUSH', key, 'job'));
+  });
+  expect(await ring.time.run(Promise.all(pushes))).to.deep.equal(keys.map(() => 1));
+  await ring.time.advance(1000);
+  return [...waiting];
+}
+
+describe('a client that waits for a key', () => {
+  it('is woken by a first owner that has restarted within a moment', async () => {
+    const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => 0.1 } }).found();
+    const sleepers = await sleepersAfter(ring, async (push) => {
+      await ring.time.run(ring.stop(1).then(() => ring.start(1)));
+      await ring.time.advance(500);
+      push();
+    });
+    expect(sleepers).to.deep.equal([]);
+  });
+
+  it('is woken though the link breaks that calls it', async () => {
+    const wayMs = 5;
+    const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => wayMs } }).found();
+    const sleepers = await sleepersAfter(ring, async (push) => {
+      push();
+      // To the first owner, and from there to a quorum and back.
+      await ring.time.advance(3 * wayMs);
+      ring.reset(0, 2);
+    });
+    expect(sleepers).to.deep.equal([]);
+  });
+});
