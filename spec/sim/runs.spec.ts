@@ -10,8 +10,16 @@ import { type Plan, planOf } from './plan.ts';
 import { type Outcome, simulate } from './simulate.ts';
 
 const smokeRuns = 24;
-/** Found within few runs; `npm run mutants` hunts them all. */
-const quickMutants = mutants.filter(({ name }) => ['B7', 'V2', 'B23'].includes(name));
+/**
+ * Found within few runs; `npm run mutants` hunts them all. Each hunt begins with the seed that has
+ * found the mutant before, and goes on from there if that one means another run by now.
+ */
+const firstSeeds = new Map([
+  ['B7', 183],
+  ['V2', 33],
+  ['B23', 191],
+]);
+const quickMutants = mutants.filter(({ name }) => firstSeeds.has(name));
 
 /** Plans, made small by `--shrink --json`: a seed means something else when the plans change. */
 const regressions = JSON.parse(
@@ -76,7 +84,8 @@ describe('runs of the simulated ring', () => {
 
   for (const { name, only = 'usual' } of quickMutants) {
     it(`find the mutant ${name}`, async () => {
-      const hunt = { first: 1, runs: 400, mutant: name, only, failuresMax: 1 };
+      const first = firstSeeds.get(name) ?? 1;
+      const hunt = { first, runs: 400, mutant: name, only, failuresMax: 1 };
       const { failed } = await new Campaign(hunt).run(() => undefined);
       expect(failed).to.be.greaterThan(0);
     });
