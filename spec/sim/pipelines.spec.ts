@@ -1,5 +1,6 @@
 /** What one connection sends without waiting, over a network on which messages take any time. */
 import { expect } from 'chai';
+import { differencesOf } from './pipeline-runs.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('commands on a collection as a whole, one behind the other,', () => {
@@ -25,4 +26,16 @@ describe('commands on a collection as a whole, one behind the other,', () => {
       expect(await ring.time.run(Promise.all(ofKey))).to.deep.equal([1, 1, 1, 1, 1]);
     }
   });
+});
+
+describe('pipelines over a ring in which nothing fails', () => {
+  const first = Number(process.env['PIPELINES_FROM'] ?? 1);
+  const runs = Number(process.env['PIPELINES'] ?? 12);
+
+  for (let seed = first; seed < first + runs; seed += 1) {
+    it(`are answered as by a single node: run ${seed}`, async () => {
+      const repeated = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.spec.ts`;
+      expect(await differencesOf(seed), repeated).to.deep.equal([]);
+    });
+  }
 });
