@@ -68,7 +68,7 @@ interface Write<T> {
   readonly start: StartWrite<T>;
   /** How often it may still begin anew. */
   timesLeft: number;
-  /** It has been in the line of the throttle, where later writes may be by now. */
+  /** It has come to the throttle before, where later writes may wait by now. */
   hadRoom: boolean;
 }
 

@@ -89,17 +89,10 @@ export interface Parts {
   /** Whether this node does. */
   readonly succession: Pick<
     Succession,
-    | (
-        | 'isChanging'
-        | 'isElsewhere'
-        | 'isLending'
-        | 'isServing'
-        | 'isServingSoon'
-        | 'run'
-        | 'goesOn'
-      )
-    | ('hasCeasedSince' | 'stoodStillSince')
+    | ('isChanging' | 'isElsewhere' | 'isLending' | 'isServing' | 'isServingSoon')
+    | ('run' | 'goesOn' | 'hasCeasedSince' | 'stoodStillSince')
   >;
+  /** Keeps the order of what is sent to other coordinators. */
   readonly holdBack: HoldBack;
   /** Waits as long as a healthy node takes to answer. */
   readonly hedge: DelayLine;

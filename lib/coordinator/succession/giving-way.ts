@@ -64,10 +64,12 @@ export class GivingWay {
    * ago, and be out of the reach of their senders.
    */
   yieldsOn(slots: readonly number[]): boolean {
-    const { numberOf, self, standsIn, terms } = this.#ports;
+    const { isThere, numberOf, self, standsIn, terms } = this.#ports;
     const own = numberOf(self) ?? -1;
     const waits = (id: PeerId): boolean =>
-      terms.acts(numberOf(id) ?? -1) && slots.some((slot) => standsIn(own, slot, id));
+      isThere(id) &&
+      terms.acts(numberOf(id) ?? -1) &&
+      slots.some((slot) => standsIn(own, slot, id));
     const waiting = [...this.#preferred].filter(waits);
     for (const id of waiting) this.#preferred.delete(id);
     return waiting.length > 0;

@@ -87,7 +87,7 @@ export class Succession {
   #turn: Deferred<void> | undefined = new Deferred();
   /** The number of the take-over or hand-over that is under way; 0: none. */
   #change = 0;
-  /** Grows whenever the routes of writes may have changed by one. */
+  /** Grows whenever a take-over or hand-over may have changed the routes of writes. */
   changes = 0;
   #ranAtMs = 0;
   #shownAtMs = 0;
