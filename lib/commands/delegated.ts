@@ -75,7 +75,7 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   const body = encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules });
   const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
   const { holdBack, longWaits, pubsub } = call.ports;
-  const ticket = holdBack.ticket(slots);
+  const ticket = holdBack.ticket(slots, 'batch');
   for (const args of commands) keepSource(call, args);
   const sending = { call, body, ticket };
   const answer = after(pubsub.settled(), () =>

@@ -139,8 +139,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/in-flight.ts',
-        find: 'return this.goes(way) ? this.#turn : this.over;',
-        replace: 'return this.goes(way) ? this.#turn : undefined;',
+        find: '    this.#over ??= new Deferred();',
+        replace: '',
       },
     ],
   },

@@ -24,7 +24,7 @@ export interface HoldBackPorts {
   layout(): number;
   /** See `vacancy.ts`. */
   isFilledSoon(slot: number): boolean;
-  /** This node takes over or hands over, after which requests may go elsewhere. */
+  /** This node takes over or hands over, after which writes may go elsewhere. */
   isChanging(): boolean;
   /** `request-timeout-ms`. */
   timeoutMs(): number;
@@ -36,6 +36,8 @@ export interface Ticket {
   readonly slots: readonly number[];
   /** When it came, by the monotonic clock. */
   readonly sinceMs: number;
+  /** A batch borrows its keys where it runs, so it need not wait while this node changes. */
+  readonly kind: 'write' | 'batch';
 }
 
 interface Waiting {
@@ -61,13 +63,14 @@ export class HoldBack {
     this.#ports = ports;
   }
 
-  ticket(slots: readonly number[]): Ticket {
+  ticket(slots: readonly number[], kind: Ticket['kind'] = 'write'): Ticket {
     this.#tickets += 1;
-    return { number: this.#tickets, slots, sinceMs: this.#ports.system.clock.monotonicMs() };
+    const sinceMs = this.#ports.system.clock.monotonicMs();
+    return { number: this.#tickets, slots, sinceMs, kind };
   }
 
   /** Whether it may be sent in this turn. */
-  admits({ number, slots }: Ticket): boolean {
+  admits({ number, slots, kind }: Ticket): boolean {
     for (const slot of slots) {
       if ((this.#earliest.get(slot) ?? number) < number) return false;
       const coordinator = this.#ports.coordinatorOf(slot);
@@ -78,7 +81,7 @@ export class HoldBack {
       if (unanswered.layout !== this.#ports.layout()) return false;
     }
     // Last, because asking for a coordinator may notice a standstill, which begins a change.
-    return !this.#ports.isChanging();
+    return kind === 'batch' || !this.#ports.isChanging();
   }
 
   /** Counts a request that is sent in this turn, until it is answered. */
