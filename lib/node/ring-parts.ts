@@ -216,6 +216,7 @@ function partsOf(needed: Needed, made: Made): RingParts {
       layout: () => ring.oldest,
       isFilledSoon: (slot) => isFilledSoon(made, slot),
       isChanging: () => made.succession.isChanging,
+      isWaking: () => made.succession.isWaking,
       timeoutMs: () => settings().timeoutMs,
     }),
     damage: new Damage(needed.store),

@@ -9,12 +9,14 @@ const timeoutMs = 5000;
 function rig() {
   const time = new VirtualTime(1);
   const ring = { coordinator: 1 as number | undefined, layout: 1, isFilledSoon: true };
+  const own = { isChanging: false, isWaking: false };
   const holdBack = new HoldBack({
     system: time.system(),
     coordinatorOf: () => ring.coordinator,
     layout: () => ring.layout,
     isFilledSoon: () => ring.isFilledSoon,
-    isChanging: () => false,
+    isChanging: () => own.isChanging,
+    isWaking: () => own.isWaking,
     timeoutMs: () => timeoutMs,
   });
   const left: unknown[] = [];
@@ -28,7 +30,7 @@ function rig() {
     holdBack.watch(ticket, answer);
     return answer;
   };
-  return { time, ring, holdBack, left, wait, send };
+  return { time, ring, own, holdBack, left, wait, send };
 }
 
 describe('the hold-back queue', () => {
@@ -44,6 +46,16 @@ describe('the hold-back queue', () => {
       expect(admits(7)).to.equal(true);
     });
   }
+
+  it('holds writes during each change of this node, and batches only after a standstill', () => {
+    const { own, holdBack } = rig();
+    const admitted = () =>
+      (['write', 'batch'] as const).filter((kind) => holdBack.admits(holdBack.ticket([7], kind)));
+    own.isChanging = true;
+    expect(admitted()).to.deep.equal(['batch']);
+    own.isWaking = true;
+    expect(admitted()).to.deep.equal([]);
+  });
 
   it('lets requests go in the order in which they came, whichever was refused first', async () => {
     const { time, holdBack, left, wait, send } = rig();

@@ -271,6 +271,7 @@ export class SmallNode {
         layout: () => this.parts.ring.oldest,
         isFilledSoon: () => false,
         isChanging: () => this.parts.succession.isChanging,
+        isWaking: () => false,
         timeoutMs: () => 500,
       }),
       hedge: new DelayLine(system, () => 80),

@@ -270,6 +270,7 @@ export class Frame {
         layout: () => 1,
         isFilledSoon: () => false,
         isChanging: () => false,
+        isWaking: () => false,
         timeoutMs: () => 5000,
       }),
       delegate: (peer, body) => this.delegate(peer, body),

@@ -26,6 +26,8 @@ export interface HoldBackPorts {
   isFilledSoon(slot: number): boolean;
   /** This node takes over or hands over, after which writes may go elsewhere. */
   isChanging(): boolean;
+  /** It hands over after a standstill. Members may refuse as old what it sends until then. */
+  isWaking(): boolean;
   /** `request-timeout-ms`. */
   timeoutMs(): number;
 }
@@ -36,7 +38,7 @@ export interface Ticket {
   readonly slots: readonly number[];
   /** When it came, by the monotonic clock. */
   readonly sinceMs: number;
-  /** A batch borrows its keys where it runs, so it need not wait while this node changes. */
+  /** A batch borrows its keys where it runs, so a take-over of this node need not delay it. */
   readonly kind: 'write' | 'batch';
 }
 
@@ -81,7 +83,7 @@ export class HoldBack {
       if (unanswered.layout !== this.#ports.layout()) return false;
     }
     // Last, because asking for a coordinator may notice a standstill, which begins a change.
-    return kind === 'batch' || !this.#ports.isChanging();
+    return !(kind === 'write' ? this.#ports.isChanging() : this.#ports.isWaking());
   }
 
   /** Counts a request that is sent in this turn, until it is answered. */

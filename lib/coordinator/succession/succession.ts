@@ -89,6 +89,8 @@ export class Succession {
   #change = 0;
   /** Grows whenever a take-over or hand-over may have changed the routes of writes. */
   changes = 0;
+  /** The change is a hand-over after a standstill. */
+  isWaking = false;
   #ranAtMs = 0;
   #shownAtMs = 0;
   /** Of the turn that this process is in, or of the latest ones. */
@@ -352,6 +354,7 @@ export class Succession {
     const turn = this.#turn ?? new Deferred<void>();
     this.#turn = turn;
     const change = this.#beginChange();
+    this.isWaking = stoodStill;
     await this.#inTime(stoodStill ? this.#decided() : this.#finished());
     this.#isFinishing = false;
     this.#isNeeded = false;
@@ -365,6 +368,7 @@ export class Succession {
     // instead: else it would send that here again, and later writes to the next owner before them.
     await atMost(this.#ports.system.timers, strayMs, told);
     turn.fail(new RedisError(ceased));
+    this.isWaking = false;
     this.#endChange(change);
     await told;
     await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, nothing);
