@@ -15,6 +15,8 @@ export interface Chained<T> {
 }
 
 const firstLength = 64;
+/** After a burst the array is cut back to this: each walk over the items reads all of it. */
+const idleLengthMax = 4096;
 
 export class Chains<T extends Chained<T>> {
   /** Its length is a power of two. */
@@ -35,7 +37,7 @@ export class Chains<T extends Chained<T>> {
   }
 
   add(item: T): void {
-    if (this.#size >= this.#places.length) this.#grow();
+    if (this.#size >= this.#places.length) this.#resize(this.#places.length * 2);
     this.#size += 1;
     this.#enter(item);
   }
@@ -54,6 +56,7 @@ export class Chains<T extends Chained<T>> {
     else before.next = item.next;
     item.next = undefined;
     this.#size -= 1;
+    if (this.#size === 0 && this.#places.length > idleLengthMax) this.#resize(idleLengthMax);
     return true;
   }
 
@@ -82,9 +85,9 @@ export class Chains<T extends Chained<T>> {
     this.#places[place] = item;
   }
 
-  #grow(): void {
-    const items = [...this];
-    this.#places = new Array<T | undefined>(this.#places.length * 2).fill(undefined);
+  #resize(length: number): void {
+    const items = this.#size === 0 ? [] : [...this];
+    this.#places = new Array<T | undefined>(length).fill(undefined);
     for (const item of items) this.#enter(item);
   }
 }

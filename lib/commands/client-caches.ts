@@ -11,6 +11,7 @@
  */
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { after, type Later } from '../base/later.ts';
+import { LinkedMap } from '../base/linked-map.ts';
 import { PushReply, type Reply } from '../protocol/reply.ts';
 import type { PubSub } from '../pubsub/pubsub.ts';
 import type { Subscriber } from '../pubsub/topics.ts';
@@ -51,7 +52,7 @@ export class ClientCaches implements Subscriber {
   readonly #settings: Settings;
   readonly #pubsub: PubSub;
   /** Ids of clients, by the keys that they have read. */
-  readonly #readers = new Map<string, Set<number>>();
+  readonly #readers = new LinkedMap<string, Set<number>>();
   readonly #tracking = new Map<number, Client>();
   /** Whether other members are to send their changes, and when all of them do. */
   #isListening = false;
@@ -205,9 +206,9 @@ export class ClientCaches implements Subscriber {
   #forgetBeyondLimit(): void {
     const keysMax = this.#settings.number('tracking-table-max-keys');
     if (keysMax === 0) return;
-    for (const text of this.#readers.keys()) {
-      if (this.#readers.size <= keysMax) return;
-      this.#invalidate(fromMapKey(text), undefined);
+    const readers = this.#readers;
+    while (readers.size > keysMax && readers.oldest !== undefined) {
+      this.#invalidate(fromMapKey(readers.oldest.key), undefined);
     }
   }
 }

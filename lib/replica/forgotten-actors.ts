@@ -4,6 +4,7 @@
  * bring the actors back, and then to all. So for a while they are taken out of whatever arrives.
  */
 import { own } from '../base/bytes.ts';
+import { LinkedMap } from '../base/linked-map.ts';
 import { type Record, type VersionVector, withoutPast } from '../causal/record.ts';
 import { join } from '../causal/version-vector.ts';
 import type { Place } from '../records/place.ts';
@@ -21,7 +22,7 @@ const recordsMax = 50_000;
 export class ForgottenActors {
   readonly #clock: Clock;
   /** By the hash of the key, oldest first. */
-  readonly #records = new Map<number, Forgotten>();
+  readonly #records = new LinkedMap<number, Forgotten>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,13 +30,12 @@ export class ForgottenActors {
 
   note({ memoryHash, storageKey }: Place, past: VersionVector, forMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [hash, { untilMs }] of this.#records) {
-      if (untilMs > nowMs && this.#records.size < recordsMax) break;
-      this.#records.delete(hash);
+    for (let { oldest } = this.#records; oldest !== undefined; { oldest } = this.#records) {
+      if (oldest.value.untilMs > nowMs && this.#records.size < recordsMax) break;
+      this.#records.delete(oldest.key);
     }
     const known = this.#records.get(memoryHash);
     const isSame = known?.storageKey.equals(storageKey) === true;
-    this.#records.delete(memoryHash);
     this.#records.set(memoryHash, {
       storageKey: own(storageKey),
       past: isSame ? join(known.past, past) : past,

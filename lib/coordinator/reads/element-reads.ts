@@ -6,6 +6,7 @@
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { LinkedMap } from '../../base/linked-map.ts';
 import type { Record } from '../../causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../causal/record-codec.ts';
 import { withoutFlushed } from '../../causal/visible.ts';
@@ -38,7 +39,7 @@ const knownMax = 100_000;
 export class ElementReads {
   readonly #parts: ElementParts;
   /** The numbers of other members, by member, own epoch and key. */
-  readonly #known = new Map<string, number>();
+  readonly #known = new LinkedMap<string, number>();
   /** First readings that are under way, by the same. */
   readonly #readings = new Map<string, Promise<boolean>>();
 
@@ -170,11 +171,9 @@ export class ElementReads {
   }
 
   #remember(name: string, number: number): void {
-    this.#known.delete(name);
     this.#known.set(name, number);
-    if (this.#known.size <= knownMax) return;
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined) this.#known.delete(oldest);
+    const { size, oldest } = this.#known;
+    if (size > knownMax && oldest !== undefined) this.#known.delete(oldest.key);
   }
 
   /** `compares`: the answer may be that both hold the same, for which nothing has to be read. */

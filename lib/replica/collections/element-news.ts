@@ -5,6 +5,7 @@
  * small question, whatever its size, and only what is new is sent, also where two members decide on
  * it in turn: one runs the scripts of a queue, another the commands on this key alone.
  */
+import { LinkedMap } from '../../base/linked-map.ts';
 import type { Random } from '../../runtime/ports.ts';
 
 interface News {
@@ -25,7 +26,7 @@ const ofKey = '';
 export class ElementNews {
   readonly #random: Random;
   /** By the id of the key, then by the member that asks. */
-  readonly #news = new Map<string, Map<string, News>>();
+  readonly #news = new LinkedMap<string, Map<string, News>>();
   #notedCount = 0;
 
   constructor(random: Random) {
@@ -64,12 +65,9 @@ export class ElementNews {
       news.first += news.changes.splice(0).length;
     }
     known.set(asker, news);
-    this.#news.delete(key);
     this.#news.set(key, known);
-    if (this.#news.size > keysMax) {
-      const [oldest] = this.#news.keys();
-      if (oldest !== undefined) this.#forget(oldest);
-    }
+    const { size, oldest } = this.#news;
+    if (size > keysMax && oldest !== undefined) this.#forget(oldest.key);
     return news.first + news.changes.length;
   }
 

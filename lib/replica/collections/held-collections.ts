@@ -4,6 +4,7 @@
  * needs together. One that needs more than the share does not count among the others: it would be
  * read again and again.
  */
+import { LinkedMap } from '../../base/linked-map.ts';
 import type { Place } from '../../records/place.ts';
 import type { Collection } from './collection.ts';
 
@@ -21,7 +22,7 @@ export class HeldCollections {
   /** By the id of the key. */
   readonly #held = new Map<string, HeldCollection>();
   /** Those that may have to make room for others, oldest first. */
-  readonly #spare = new Map<string, HeldCollection>();
+  readonly #spare = new LinkedMap<string, HeldCollection>();
   /** How many commands wait for a key and others to be in memory together, by its id. */
   readonly #needed = new Map<string, number>();
   #bytes = 0;
@@ -105,14 +106,13 @@ export class HeldCollections {
 
   /** What was used since the last time stays once more. */
   #makeRoom(): void {
-    let left = this.#spare.size;
-    for (const [id, held] of this.#spare) {
+    for (let left = this.#spare.size; left > 0; left -= 1) {
+      const { oldest } = this.#spare;
       const shared = this.#bytes - (this.#oversized?.bytes ?? 0);
-      if (shared <= this.#bytesMax || left === 0) return;
-      left -= 1;
+      if (shared <= this.#bytesMax || oldest === undefined) return;
+      const { key: id, value: held } = oldest;
       if (held.wasUsed) {
         held.wasUsed = false;
-        this.#spare.delete(id);
         this.#spare.set(id, held);
       } else this.drop(id);
     }
