@@ -206,10 +206,10 @@ export class ObjectBuffer {
   }
 
   /**
-   * Copies of the rows in a list, ordered by key; undefined if more than `max` entries must be read
-   * for that.
+   * Copies of the rows of a list that are in a range, ordered by key; undefined if more than `max`
+   * entries must be read for that.
    */
-  listed(list: number, max: number): readonly RowChange[] | undefined {
+  listed(list: number, { from, to }: Range, max: number): readonly RowChange[] | undefined {
     const startAt = this.#start % this.#size;
     const found: RowChange[] = [];
     let newer = this.usedBytes;
@@ -223,6 +223,7 @@ export class ObjectBuffer {
       newer = distance;
       link = this.#u32(entry + predecessorAt);
       if (this.#u32(entry + successorAt) !== 0) continue;
+      if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
       const { key, row } = this.#changeAt(entry);
       found.push({ key: own(key), row: row && own(row) });
     }
@@ -235,8 +236,8 @@ export class ObjectBuffer {
     this.#eachFrame(this.#end, (at, frameEnd) => {
       for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
         if (this.#u32(entry + successorAt) !== 0) continue;
+        if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
         const { key, row } = this.#changeAt(entry);
-        if (key.compare(from) < 0 || key.compare(to) >= 0) continue;
         found.push({ key: own(key), row: row && own(row) });
       }
     });
@@ -354,6 +355,18 @@ export class ObjectBuffer {
       if (bytes[key + offset] !== source[start + offset]) return false;
     }
     return true;
+  }
+
+  /** Whether the key of the entry comes before this one. */
+  #isBelow(entry: number, key: Buffer): boolean {
+    const bytes = this.#bytes;
+    const start = entry + entryHeadBytes;
+    const length = this.#u32(entry + 4);
+    for (let at = 0; at < length && at < key.length; at += 1) {
+      const difference = (bytes[start + at] as number) - (key[at] as number);
+      if (difference !== 0) return difference < 0;
+    }
+    return length < key.length;
   }
 
   #count(key: number, change: number): void {

@@ -37,10 +37,9 @@ export function beginningOf(
     const list = listOf(part);
     if (!buffer.hasList(list)) continue;
     const isLong = rows.length >= stretchRows || bytes >= stretchBytes;
-    const found = isLong ? undefined : buffer.listed(list, listRowsMax);
+    const found = isLong ? undefined : buffer.listed(list, range, listRowsMax);
     if (found === undefined) return rows.length === 0 ? undefined : { rows, to: startOf(part) };
     for (const change of found) {
-      if (change.key.compare(range.from) < 0 || change.key.compare(range.to) >= 0) continue;
       rows.push(change);
       bytes += change.row?.length ?? 0;
     }
