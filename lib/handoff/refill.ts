@@ -132,7 +132,8 @@ export class Refill {
     let removed = 0;
     while (!this.#stopped) {
       await background.slice();
-      const rows = await readPage(store, { ...familyRange('data'), keysOnly: true }, rowsAtOnce);
+      const range = { ...familyRange('data'), keysOnly: true };
+      const { rows } = await readPage(store, range, rowsAtOnce);
       if (rows.length === 0) return removed;
       removed += rows.length;
       await Promise.all(rows.map(({ key }) => replica.upkeep.remove(placeOfStorageKey(key))));

@@ -17,16 +17,19 @@ import { collectionIn, covers, fillsOf } from '../records/head-row.ts';
 import { type Place, placeOfStorageKey } from '../records/place.ts';
 import { isDead, versionVectorIn } from '../records/stored-record.ts';
 import type { System } from '../runtime/ports.ts';
+import { sideBySide } from '../runtime/side-by-side.ts';
 import { crateRange, elementRange, fillOf, isCrate } from '../storage/element-keys.ts';
 import type { Put } from '../storage/storage.ts';
 import type { Store } from '../storage/store.ts';
 import { largeMin } from './collections/found-keys.ts';
 import { LongRemovals } from './long-removals.ts';
 import type { Replica } from './replica.ts';
-import { pagesOf } from './rows/row-pages.ts';
+import { pagesOf, type RowPage } from './rows/row-pages.ts';
 
 /** Rows that are judged in one turn. */
 const pageRows = 250;
+/** The same for several keys together. */
+const groupRows = 750;
 
 /** How often to look for crates that were left, and how old those are. Copies take seconds. */
 const leftMs = 3_600_000;
@@ -67,21 +70,36 @@ export class DeadElements {
    */
   async removeAll(isStopped: () => boolean, found: (head: Place) => void): Promise<void> {
     const { elements } = this.#replica;
-    for (const head of elements.takeEmptied()) {
-      if (isStopped()) return;
-      const outcome = await this.#removeFirst(head);
-      if (outcome === 'unfinished') this.#long.add(head);
-      else if (outcome === 'others' && !elements.shows(head)) found(head);
-    }
+    await this.#inGroups(elements.takeEmptied(), isStopped, async (head) => {
+      if ((await this.#removeFirst(head)) === 'others' && !elements.shows(head)) found(head);
+    });
+    if (isStopped()) return;
     for (const head of this.#withOthers.splice(0)) if (!elements.shows(head)) found(head);
     for (const head of elements.takeHollow()) found(head);
-    for (const head of elements.takeThinned()) {
-      if (isStopped()) return;
+    await this.#inGroups(elements.takeThinned(), isStopped, async (head) => {
       // A node that is alone has kept no rows of elements that were removed.
-      if (this.#isAlone()) continue;
-      if ((await this.#removeFirst(head)) === 'unfinished') this.#long.add(head);
+      if (!this.#isAlone()) await this.#removeFirst(head);
+    });
+    if (!isStopped()) await this.#removeLeft();
+  }
+
+  /** Small keys share a commit: clients end them faster than one for each could follow. */
+  async #inGroups(
+    heads: readonly Place[],
+    isStopped: () => boolean,
+    remove: (head: Place) => Promise<void>,
+  ): Promise<void> {
+    const { lists } = this.#replica.rows;
+    const group: Place[] = [];
+    let rows = 0;
+    for (const [at, head] of heads.entries()) {
+      group.push(head);
+      rows += 1 + (lists.countOf(head) ?? pageRows);
+      if (rows < groupRows && at < heads.length - 1) continue;
+      if (isStopped()) return;
+      await sideBySide(group.splice(0), groupRows, remove);
+      rows = 0;
     }
-    await this.#removeLeft();
   }
 
   /** Removes crates that were written ahead so long ago that they will never count. */
@@ -95,8 +113,8 @@ export class DeadElements {
   async #removeLeftOf(head: Place): Promise<void> {
     const untilMs = this.#system.clock.wallMs() - leftMs;
     const range = { ...crateRange(head.storageKey), keysOnly: true };
-    for await (const page of pagesOf(this.#store, range, pageRows)) {
-      const places = page.map(({ key }) => placeOfStorageKey(key));
+    for await (const { rows } of pagesOf(this.#store, range, pageRows)) {
+      const places = rows.map(({ key }) => placeOfStorageKey(key));
       const { done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
         const row = find(head);
         const fills = row === undefined ? nothingSeen : fillsOf(row);
@@ -111,32 +129,47 @@ export class DeadElements {
 
   /** Removes the dead elements of a key. False: it has others, or so many that they go later. */
   async removeOf(head: Place): Promise<boolean> {
-    if (this.#long.has(head)) return false;
-    const outcome = await this.#removeFirst(head);
-    if (outcome === 'unfinished') this.#long.add(head);
-    return outcome === 'empty';
+    return !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
   }
 
-  /** Looks at as many rows as take a moment. */
-  #removeFirst(head: Place): Promise<Outcome> {
+  /** Looks at as many rows as take a moment, and leaves the others to a long removal. */
+  async #removeFirst(head: Place): Promise<Outcome> {
     let pages = 0;
-    return this.#removeWhile(head, () => {
+    const outcome = await this.#removeWhile(head, () => {
       pages += 1;
       return pages * pageRows < largeMin;
     });
+    if (outcome === 'unfinished') this.#long.add(head);
+    return outcome;
   }
 
   /** `goesOn` is asked between two pages. */
   async #removeWhile(head: Place, goesOn: () => Later<boolean>): Promise<Outcome> {
     if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';
+    const listed = this.#replica.rows.lists.placesOf(head);
+    if (listed !== undefined) {
+      return (await this.#remove(head, listed)) < listed.length ? 'others' : 'empty';
+    }
     let outcome: Outcome = 'empty';
-    for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
-      const places = this.#mayBeOver(head, page).map(({ key }) => placeOfStorageKey(key));
+    for await (const { rows, isLast } of this.#pagesOf(head)) {
+      const places = this.#mayBeOver(head, rows).map(({ key }) => placeOfStorageKey(key));
       const gone = places.length === 0 ? 0 : await this.#remove(head, places);
-      if (gone < page.length) outcome = 'others';
-      if (page.length === pageRows && !(await goesOn())) return 'unfinished';
+      if (gone < rows.length) outcome = 'others';
+      if (!isLast && !(await goesOn())) return 'unfinished';
     }
     return outcome;
+  }
+
+  /** The element rows of a key. If they fit on one page, the key has a list from then on. */
+  async *#pagesOf(head: Place): AsyncGenerator<RowPage, void, void> {
+    const learnt = this.#replica.rows.lists.learn(head);
+    await this.#store.readable();
+    let isFirst = true;
+    for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
+      if (isFirst && page.isLast) learnt(page.rows.map(({ key }) => key));
+      isFirst = false;
+      yield page;
+    }
   }
 
   /** Without the rows that live as they were read: those need not be read once more. */
@@ -153,13 +186,14 @@ export class DeadElements {
    */
   async seenBelow(head: Place): Promise<VersionVector> {
     let seen = nothingSeen;
-    if (!this.#replica.rows.mayHoldElements(head)) return seen;
-    const { storageKey } = head;
-    const range = { ...elementRange(storageKey), to: crateRange(storageKey).from };
-    for await (const page of pagesOf(this.#store, range, pageRows)) {
-      for (const { key, value } of page) {
-        if (this.#store.sound(key, value)) seen = join(seen, versionVectorIn(value));
-      }
+    const { rows } = this.#replica;
+    if (!rows.mayHoldElements(head)) return seen;
+    const atHand = rows.glanceElements(head);
+    if (atHand !== undefined) return seenIn(atHand);
+    for await (const page of this.#pagesOf(head)) {
+      const sound = page.rows.filter(({ key, value }) => this.#store.sound(key, value));
+      seen = join(seen, seenIn(sound));
+      if (page.rows.some(({ key }) => isCrate(key))) break;
     }
     return seen;
   }
@@ -196,6 +230,11 @@ export class DeadElements {
     const dropped = await Promise.all(places.map((place) => upkeep.dropCorrupt(place)));
     return dropped.includes(true);
   }
+}
+
+function seenIn(rows: readonly Put[]): VersionVector {
+  const elements = rows.filter(({ key }) => !isCrate(key));
+  return elements.reduce((seen, { value }) => join(seen, versionVectorIn(value)), nothingSeen);
 }
 
 /**

@@ -20,6 +20,7 @@ import { Draft, type OpenDraft } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
 import type { PeerStamps } from './peer-stamps.ts';
 import type { RowChanges } from './row-changes.ts';
+import type { Pending } from './rows/overlay.ts';
 import { RowBatch, type RowSink } from './rows/row-batch.ts';
 import { type FindRow, nonEmpty, type Rows } from './rows/rows.ts';
 
@@ -184,9 +185,9 @@ export class Drafts {
   /** Settles once what was written to the elements of a key before is committed. */
   elementsCommitted(head: Place): Later<void> {
     if (this.#rows.isCommitted) return undefined;
-    const open = [...this.#rows.pending].filter(({ place }) => isElementOf(place, head));
-    if (open.length === 0) return undefined;
-    return Promise.all(open.map((pending) => pending.answer(undefined))).then(nothing, nothing);
+    const isOfKey = ({ place }: Pending): Place | undefined =>
+      place.hash32 === head.hash32 && isElementOf(place, head) ? place : undefined;
+    return this.settled(this.#rows.lists.placesOf(head) ?? foundOf(this.#rows.pending, isOfKey));
   }
 
   /** Settles once the newest rows of these keys are committed, or never will be. */

@@ -3,9 +3,10 @@
  * been attended to and is gone as a rule, and the engine would walk over all that it has not
  * cleaned up yet. So it is read again only once a lap, for rows that were left and for late ones.
  */
-import { type Agenda, agendaRange, justAbove, parseAgendaKey } from '../storage/keys.ts';
+import { type Agenda, agendaRange, parseAgendaKey } from '../storage/keys.ts';
 import type { Range } from '../storage/storage.ts';
 import type { Store } from '../storage/store.ts';
+import { pagesOf } from './rows/row-pages.ts';
 
 /** Rows are read so many at a time. */
 const pageRows = 1000;
@@ -67,32 +68,10 @@ export class DueRows {
   }
 }
 
-/**
- * Shows the rows of an agenda in a range, page after page. False if `visit` has ended it. What is
- * visited may wait for other nodes, and the storage cannot open its engine again while a cursor is
- * open (storage/log/renewed-engine.ts). So each page has a cursor of its own.
- */
+/** Shows the rows of an agenda in a range, page after page. False if `visit` has ended it. */
 export async function eachPage(store: Store, range: Range, visit: Visit): Promise<boolean> {
-  for (let { from } = range; ; ) {
-    const keys = await pageOf(store, { ...range, from });
-    if (keys.length > 0 && !(await visit(keys))) return false;
-    if (keys.length < pageRows) return true;
-    from = justAbove(keys.at(-1) as Buffer);
+  for await (const { rows } of pagesOf(store, range, pageRows)) {
+    if (rows.length > 0 && !(await visit(rows.map(({ key }) => key)))) return false;
   }
-}
-
-/** A short page is the last one. */
-async function pageOf(store: Store, range: Range): Promise<readonly Buffer[]> {
-  const cursor = store.cursor(range);
-  const keys: Buffer[] = [];
-  try {
-    while (keys.length < pageRows) {
-      const rows = await cursor.next(pageRows - keys.length);
-      if (rows.length === 0) break;
-      for (const { key } of rows) keys.push(key);
-    }
-    return keys;
-  } finally {
-    await cursor.close();
-  }
+  return true;
 }

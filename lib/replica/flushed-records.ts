@@ -25,7 +25,7 @@ export async function removeFlushed(
 ): Promise<boolean> {
   const { flushed } = replica;
   let pages = 0;
-  for await (const rows of pagesOf(store, { ...dataRange(), keysOnly: true }, pageRows)) {
+  for await (const { rows } of pagesOf(store, { ...dataRange(), keysOnly: true }, pageRows)) {
     pages += 1;
     if (pages > promptPages && !replica.flushed.isAheadOf(flushed))
       await replica.background.slice();

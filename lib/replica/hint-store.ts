@@ -213,7 +213,7 @@ export class HintStore {
     const targets: Buffer[] = [];
     for (;;) {
       const range = { ...hintsFrom(targets.at(-1)), keysOnly: true };
-      const [first] = await readPage(this.#store, range, 1);
+      const [first] = (await readPage(this.#store, range, 1)).rows;
       if (first === undefined) return targets;
       targets.push(own(parseHintKey(first.key).target));
     }

@@ -47,7 +47,7 @@ import { PlainReader } from './plain-reader.ts';
 import { RowChanges } from './row-changes.ts';
 import type { Pending } from './rows/overlay.ts';
 import type { RecordFollower } from './rows/record-follower.ts';
-import { nonEmpty, Rows, type RowsOptions, type Step } from './rows/rows.ts';
+import { listsShare, nonEmpty, Rows, type RowsOptions, type Step } from './rows/rows.ts';
 import { Upkeep } from './upkeep.ts';
 
 export interface ReplicaOptions extends RowsOptions {
@@ -111,7 +111,7 @@ export class Replica {
     this.plainReader = new PlainReader(system.clock, (db) => this.flushed.of(db));
     const flushed = (): FlushStamps => this.flushed;
     this.elements = new ElementWatch(store, system.random, {
-      bytesMax: options.cacheBytes / 2,
+      bytesMax: options.cacheBytes * (1 / 2 - listsShare),
       flushed,
       pending: () => this.rows.pending,
       mayHoldElements: (head) => this.rows.mayHoldElements(head),

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { emptyBytes } from '../../lib/base/bytes.ts';
 import { DueRows } from '../../lib/replica/due-rows.ts';
 import { agendaKey } from '../../lib/storage/keys.ts';
 import type { Range } from '../../lib/storage/storage.ts';
@@ -17,7 +18,8 @@ describe('the rows of an agenda', () => {
       const rest = keys.filter((key) => key.compare(from) >= 0 && key.compare(to) < 0);
       open += 1;
       return {
-        next: async (count: number) => rest.splice(0, count).map((key) => ({ key })),
+        next: async (count: number) =>
+          rest.splice(0, count).map((key) => ({ key, value: emptyBytes })),
         close: async () => {
           open -= 1;
         },

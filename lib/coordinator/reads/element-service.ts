@@ -1,5 +1,5 @@
 /** Answers another owner that has to know all elements of a key (element-reads.ts). */
-import { own } from '../../base/bytes.ts';
+import { copied, own } from '../../base/bytes.ts';
 import { isSame } from '../../base/keyed-hash.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { encodeRecord } from '../../causal/record-codec.ts';
@@ -57,7 +57,24 @@ export class ElementService {
     if (slotHash !== undefined && trees.complete && isSame(trees.slot(head.slot), slotHash)) {
       return { number, hasMore: false, elements: [] };
     }
+    const few = isFirst ? this.#atHand(head) : undefined;
+    if (few !== undefined) return { number, hasMore: false, elements: few };
     return { number, ...(await this.#read({ known, head, behind })) };
+  }
+
+  /** All elements of a key, if they are in memory and fit into one page. */
+  #atHand(head: Place): ElementsPage['elements'] | undefined {
+    const rows = this.#parts.replica.rows.glanceElements(head);
+    if (rows === undefined) return undefined;
+    if (rows.reduce((bytes, row) => bytes + bytesOf(row), 0) > pageBytes) return undefined;
+    return this.#withoutDead(head, rows).map(({ key, value }) =>
+      this.#asSent(head, { key, value: copied(value) }),
+    );
+  }
+
+  #asSent(head: Place, { key, value }: Put): ElementsPage['elements'][number] {
+    const record = recordUnder(this.#parts.replica.flushed.of(head.db), value);
+    return { element: key.subarray(head.storageKey.length), record };
   }
 
   /** The present state of these elements; undefined: they do not fit into one page. */
@@ -82,7 +99,7 @@ export class ElementService {
   }
 
   async #read({ head, behind }: ElementsRequest): Promise<Omit<ElementsPage, 'number'>> {
-    const { store, replica } = this.#parts;
+    const { store } = this.#parts;
     const range = elementRange(head.storageKey);
     const from =
       behind.length === 0 ? range.from : justAbove(Buffer.concat([head.storageKey, behind]));
@@ -95,10 +112,9 @@ export class ElementService {
         if (rows.length === 0) return { hasMore: false, elements };
         // A damaged row is mended by comparing copies.
         const sound = rows.filter(({ key, value }) => store.sound(key, value));
-        for (const { key, value } of this.#withoutDead(head, sound)) {
-          const element = key.subarray(head.storageKey.length);
-          elements.push({ element, record: recordUnder(replica.flushed.of(head.db), value) });
-          bytes += key.length + value.length;
+        for (const row of this.#withoutDead(head, sound)) {
+          elements.push(this.#asSent(head, row));
+          bytes += bytesOf(row);
         }
       }
       return { hasMore: true, elements };
@@ -116,6 +132,10 @@ export class ElementService {
     if (row === undefined || row.length === 0) return rows;
     return rows.filter(({ value }, at) => at === rows.length - 1 || !covers(row, value));
   }
+}
+
+function bytesOf({ key, value }: Put): number {
+  return key.length + value.length;
 }
 
 /** The record of a row in its stored form, without what a flush has hidden. */

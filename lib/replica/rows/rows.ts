@@ -6,9 +6,11 @@ import { copied, emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
-import type { Place } from '../../records/place.ts';
+import { headPlaceOf, type Place } from '../../records/place.ts';
 import type { Change, TallyChange } from '../../storage/batch-row.ts';
+import type { Put } from '../../storage/storage.ts';
 import type { Store } from '../../storage/store.ts';
+import { ElementLists } from './element-lists.ts';
 import type { KeyFilter } from './key-filter.ts';
 import { KeyQueue } from './key-queue.ts';
 import { Overlay, Pending } from './overlay.ts';
@@ -53,7 +55,11 @@ export interface RowsOptions {
  */
 export type FindRow = (place: Place) => Buffer | undefined;
 
+/** The memory of the lists of elements, beside that of the cache. */
+export const listsShare: number = 1 / 16;
+
 export class Rows implements RowSink<Pending> {
+  readonly lists: ElementLists;
   readonly #store: Store;
   readonly #cacheBytes: number;
   /** The cache of the newest rows; the overlay knows which of them are not committed yet. */
@@ -73,6 +79,7 @@ export class Rows implements RowSink<Pending> {
     this.#slotCounts = slotCounts;
     this.#cacheBytes = cacheBytes;
     this.#cache = new RecordCache(cacheBytes);
+    this.lists = new ElementLists(cacheBytes * listsShare);
   }
 
   get cacheBytes(): number {
@@ -111,6 +118,21 @@ export class Rows implements RowSink<Pending> {
     }
     const cached = this.#cache.get(place.memoryHash, place.storageKey);
     return cached ?? (this.#filter.mayHold(place) ? undefined : emptyBytes);
+  }
+
+  /**
+   * As `glance`, for the rows of all elements of a key, in the order of the storage. undefined if
+   * the key has no list, or one of them is not in memory.
+   */
+  glanceElements(head: Place): readonly Put[] | undefined {
+    const places = this.lists.placesOf(head);
+    const found: Put[] = [];
+    for (const place of places ?? []) {
+      const value = this.glance(place);
+      if (value === undefined) return undefined;
+      if (value.length > 0) found.push({ key: place.storageKey, value });
+    }
+    return places && found;
   }
 
   /** As `glance`, for a client's key without a place, and only from the cache. */
@@ -220,7 +242,7 @@ export class Rows implements RowSink<Pending> {
 
   /** False if the storage certainly holds no element of the key. */
   mayHoldElements(head: Place): boolean {
-    return this.#filter.mayHoldElements(head);
+    return this.#filter.mayHoldElements(head) && this.lists.countOf(head) !== 0;
   }
 
   /** The commit that the newest row of a key waits for, if it is under way. */
@@ -277,7 +299,7 @@ export class Rows implements RowSink<Pending> {
     change: Hash64 = noChange,
   ): Pending {
     const pending = new Pending(place, row, change, this.#committedWith(place, tallies));
-    if (isNew) this.#remember(place);
+    if (isNew) this.#comes(place);
     this.#store.writeFor(pending, changes, tallies);
     if (!pending.hasFailed) this.#makeNewest(pending);
     return pending;
@@ -287,7 +309,7 @@ export class Rows implements RowSink<Pending> {
   writeAll({ writes, changes, tallies }: RowBatch): Later<void> {
     if (writes.length === 0) return undefined;
     const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
-      if (isNew) this.#remember(place);
+      if (isNew) this.#comes(place);
       return new Pending(place, row, change, this.#committedWith(place, own));
     });
     const done = new Deferred<void>();
@@ -311,6 +333,15 @@ export class Rows implements RowSink<Pending> {
     return this.#store.asOne(write);
   }
 
+  /** The first row of a key or an element is about to be handed to the storage. */
+  #comes(place: Place): void {
+    if (place.isElement) {
+      if (!this.#filter.mayHoldElements(place)) this.lists.begin(headPlaceOf(place));
+      this.lists.add(place);
+    }
+    this.#remember(place);
+  }
+
   #remember(place: Place): void {
     if (place.isElement) this.#filter.addElement(place);
     else this.#filter.add(place);
@@ -324,6 +355,7 @@ export class Rows implements RowSink<Pending> {
 
   /** A commit failed: drops all uncommitted rows. */
   takeBack(): void {
+    this.lists.clear();
     for (const { place } of this.#overlay.clear()) {
       this.#cache.remove(place.memoryHash, place.storageKey);
     }
@@ -332,6 +364,7 @@ export class Rows implements RowSink<Pending> {
   /** Empties the cache, because the storage may have changed. */
   forget(): void {
     this.#cache = new RecordCache(this.#cacheBytes);
+    this.lists.clear();
   }
 
   readonly #committed = (pending: Pending): void => {
@@ -339,7 +372,9 @@ export class Rows implements RowSink<Pending> {
     this.#follower?.committed(place, pending);
     if (this.#filter.isInCensus) this.#remember(place);
     this.#overlay.remove(pending);
-    if (place.isElement && this.#overlay.get(place) === undefined) this.onElementCommitted(place);
+    if (!place.isElement || this.#overlay.get(place) !== undefined) return;
+    if (pending.row.length === 0) this.lists.remove(place);
+    this.onElementCommitted(place);
   };
 
   #committedWith(place: Place, tallies: readonly TallyChange[]): (pending: Pending) => void {
