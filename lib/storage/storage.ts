@@ -36,7 +36,7 @@ export interface Range {
  * range of records they may be as they were when the cursor reached them.
  */
 export interface Cursor {
-  /** Up to `count` entries, fewer when they are big; an empty array is the end. */
+  /** Up to `count` entries, maybe fewer than there are; an empty array is the end. */
   next(count: number): Promise<readonly Put[]>;
   close(): Promise<void>;
 }

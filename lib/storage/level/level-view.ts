@@ -9,6 +9,13 @@ type LevelSnapshot = ReturnType<Level['snapshot']>;
 
 /** Bytes that a cursor collects per call. */
 const cursorBytesMax = 64 * 1024;
+/**
+ * LevelDB's binding reserves memory for as many rows as it is asked for, and frees it only in a
+ * full garbage collection: with a cursor for each small hash that came to a gigabyte. So a cursor
+ * asks for few rows at first, and for more each time.
+ */
+const firstRowsMax = 16;
+const rowsGrowth = 4;
 
 /**
  * LevelDB's binding copies each value that is written and never frees the copy of an empty one,
@@ -63,6 +70,7 @@ export class LevelView implements Snapshot {
 
 export class LevelCursor implements Cursor {
   readonly #iterator: LevelIterator<Level, Buffer, Buffer>;
+  #rowsMax = firstRowsMax;
 
   constructor(level: Level, range: Range, snapshot: LevelSnapshot | undefined) {
     try {
@@ -81,8 +89,10 @@ export class LevelCursor implements Cursor {
   }
 
   async next(count: number): Promise<readonly Put[]> {
+    const asked = Math.min(count, this.#rowsMax);
+    this.#rowsMax = Math.max(this.#rowsMax, asked * rowsGrowth);
     try {
-      const entries = await this.#iterator.nextv(count);
+      const entries = await this.#iterator.nextv(asked);
       return entries.map(([key, value]) => ({
         key,
         value: value === undefined ? emptyBytes : toRow(value),
