@@ -31,6 +31,9 @@ setFlagsFromString('--no-parallel-scavenge');
 // Once a burst of requests has survived a scavenge, V8 allocates such objects in the old generation
 // (pretenuring), where dead ones keep young ones alive: a scavenge then takes eight times as long.
 setFlagsFromString('--no-allocation-site-pretenuring');
+// On a machine with much memory V8 lets its heap grow to four times what lives before it collects
+// all garbage. With collections coming and going in memory, that is far beyond `cache-bytes`.
+setFlagsFromString('--heap-growing-percent=60');
 // A request passes through many small functions. When V8 may compile twice as many of them into one
 // as it does by itself, commands on collections take a tenth less processor time.
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
