@@ -79,6 +79,11 @@ export class RingPeers implements Peers {
     this.#feeds.get(peer)?.release();
   }
 
+  /** A node that joins refuses until it is a member, and may run scripts a moment later. */
+  ringChanged(): void {
+    for (const feed of this.#feeds.values()) feed.retry();
+  }
+
   tell(topics: readonly Topic[]): Later<void> {
     const told: PromiseLike<void>[] = [];
     for (const [peer, feed] of this.#feeds) {

@@ -51,6 +51,11 @@ export class SubscriptionFeed {
     this.#send();
   }
 
+  /** A member that has refused may take it by now. */
+  retry(): void {
+    if (this.#state === 'resting') this.begin();
+  }
+
   /** The member is not waited for: its link is gone, or it is down. */
   release(): void {
     for (const told of [...this.#answering.splice(0), ...this.#waiting.splice(0)]) told.settle();

@@ -102,6 +102,24 @@ describe('publish and subscribe over a simulated ring', () => {
     expect([listener, other].map((one) => textsFor(ring, one))).to.deep.equal([['back'], ['back']]);
   });
 
+  it('loses nothing that scripts publish at a node that has just joined', async () => {
+    for (const seed of [1, 2, 3]) {
+      const options = { nodes: 3, machines: 4, directives: { partitions: '16' } };
+      const ring = await new SimRing(seed, options).found();
+      const subscriber = await subscribed(ring, 2, 'SUBSCRIBE', 'news');
+      const script = "return redis.call('PUBLISH', 'news', KEYS[1])";
+      const joined = ring.join(3, ring.present);
+      const keys = range(0, 600);
+      for (const key of keys) {
+        void ring.begin(0, ring.session(0), 'EVAL', script, 1, key);
+        await ring.time.advance(3);
+      }
+      await ring.time.run(joined);
+      await ring.time.advance(500);
+      expect(textsFor(ring, subscriber), `seed ${seed}`).to.have.members(keys);
+    }
+  });
+
   it('sends nothing twice and nothing out of order while links break', async () => {
     const ring = await new SimRing(4, { nodes: 3 }).found();
     const subscribers = [0, 1, 2].map((node) => subscribed(ring, node, 'SUBSCRIBE', 'news'));
