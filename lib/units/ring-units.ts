@@ -230,6 +230,8 @@ export class RingUnits implements Units {
     has(places.map(({ slot }) => slot));
     for (const one of waiting) this.#noteWait('queue', one.sinceMs, one.places);
     try {
+      // Only from the loan on does this node keep the rows of keys that get other owners.
+      if (!this.#owns(places)) return waiting;
       const served = await this.#drafts.together(places, { r, loan, life }, (atMs, known, open) => {
         const voids = new VoidRuns(open, known);
         const nowMs = clock.monotonicMs();
@@ -264,10 +266,13 @@ export class RingUnits implements Units {
    * got other owners while it waited, one of those runs it.
    */
   #ownsKeysOf({ places, known, fail }: Waiting): boolean {
-    const isOwned = ({ slot }: Place): boolean => this.#parts.ring.isOwner(slot);
-    if (places.every(isOwned)) return true;
-    fail(new RedisError(known.every(isOwned) ? apart : ceased));
+    if (this.#owns(places)) return true;
+    fail(new RedisError(this.#owns(known) ? apart : ceased));
     return false;
+  }
+
+  #owns(places: readonly Place[]): boolean {
+    return places.every(({ slot }) => this.#parts.ring.isOwner(slot));
   }
 
   #noteWait(reason: WaitReason, sinceMs: number, places: readonly Place[]): void {
