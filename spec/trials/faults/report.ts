@@ -96,8 +96,8 @@ export function writeReport(results: readonly Result[]): void {
 }
 
 function row(name: string, cell: (column: Column) => string | number): string {
-  const cells = columns.map((column) =>
-    String(cell(column)).padStart(Math.max(column.title.length, cellWidth) + 1),
+  const cells = columns.map(
+    (column) => ` ${String(cell(column)).padStart(Math.max(column.title.length, cellWidth))}`,
   );
   return `${name.padEnd(nameWidth)}${cells.join('')}`;
 }
