@@ -53,6 +53,7 @@ const hset = ['HSET', 'it', `field:${n}`, value];
 const sadd = ['SADD', 'it', `member:${n}`];
 const zadd = ['ZADD', 'it', `1${n}`, `member:${n}`];
 const rpush = ['RPUSH', 'it', value];
+const job = ['HSET', `job:${n}`, 'name', value, 'data', value, 'opts', value];
 const sets = ['a', 'b', 'c'].map((name) => ['SET', `${name}:${n}`, value]);
 
 export const commandWorkloads: readonly Workload[] = [
@@ -73,4 +74,5 @@ export const commandWorkloads: readonly Workload[] = [
   script('rate limiter', limiter, `limit:${n}`, '1', '600'),
   script('30 INCR in Lua', thirtyCalls, `count:${n}`),
   workload('MULTI of 3 SET', [['MULTI'], ...sets, ['EXEC']]),
+  workload('HSET and DEL', [job, ['DEL', `job:${n}`]], { keys: 'latest' }),
 ];
