@@ -249,7 +249,7 @@ export class Coordination {
   #follow(): void {
     if (this.operations.isAlone && !this.#needed.topology.isAlone) this.#keepTrees();
     this.operations.follow();
-    this.#pubsubPeers.ringChanged();
+    if (this.#needed.topology.isChanging) this.#pubsubPeers.ringChanged();
   }
 
   /** What was written while no member could ask for it is read for them once. */
