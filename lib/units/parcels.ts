@@ -2,8 +2,8 @@
  * Elements that a command has taken out of a key (BRPOP, ZPOPMIN, ...), on their way to its client.
  * The removal is stored before the client is answered, and any node may die in between. So all
  * owners of the key keep what was taken until the client's node tells them that the answer is
- * written. What is not delivered in time goes back where it was: it may be had twice then, but it
- * is never lost.
+ * written. What is not delivered in time goes back where it was: it may be had twice then. It is
+ * lost if the first owner dies with the removal stored, before another owner has heard of it.
  *
  *   first owner --removal, with the parcel--> the other owners
  *               --answer, with its label----> node of the client --delivered--> all owners
