@@ -32,6 +32,8 @@ describe('publish and subscribe over a simulated ring', () => {
     for (const node of [0, 1, 2]) {
       subscribers.push(await subscribed(ring, node, 'SUBSCRIBE', 'news'));
       expect(await ring.run((node + 1) % 3, 'PUBLISH', 'news', 'first')).to.equal(node + 1);
+      // A message that is still on its way may reach the next subscriber too.
+      await ring.time.advance(100);
     }
     subscribers.push(await subscribed(ring, 1, 'PSUBSCRIBE', 'n*'));
     for (const publisher of [0, 1, 2]) {
