@@ -58,6 +58,7 @@ export class Coordination {
       isClockWrong: () => made !== undefined && made.#time.refusal !== undefined,
     });
     made = new Coordination(needed, parts);
+    await made.operations.parcels.restore();
     return made;
   }
 

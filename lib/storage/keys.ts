@@ -8,6 +8,7 @@
  *      (element-keys.ts; the record of the key itself has no element)
  *   h  target node id (20 bytes) | data key behind its family        a record kept for another node
  *   m  name                                                          facts of this node, sealed
+ *   p  number u48               elements on their way to a client (units/stored-parcels.ts), sealed
  *   e  atMs u48 | data key      agenda: the record has a sibling that expires then, or later
  *   f  atMs u48 | data key      agenda: its last live sibling expired then
  *   g  atMs u48 | data key      agenda: it was deleted then
@@ -42,6 +43,7 @@ export const families = {
   deleted: 0x67,
   hint: 0x68,
   meta: 0x6d,
+  parcel: 0x70,
 } as const;
 
 export type Agenda = 'expires' | 'expired' | 'deleted';

@@ -48,13 +48,16 @@ export interface NumberedTaken {
 }
 
 export function encodeCommitTaken({ number, taken }: NumberedTaken, commit: Buffer): Buffer {
+  return new ByteWriter(usualBytes).u48(number).text(encodeTaken(taken)).bytes(commit).done();
+}
+
+export function encodeTaken(taken: readonly Taken[]): Buffer {
   const writer = new ByteWriter(usualBytes);
   for (const { place, kind, elements } of taken) {
     writer.text(place.storageKey).byte(elementKinds[kind]).varint(elements.length);
     for (const { name, value } of elements) writer.text(fromMapKey(name)).text(fromMapKey(value));
   }
-  const head = new ByteWriter(usualBytes).u48(number).text(writer.done());
-  return head.bytes(commit).done();
+  return writer.done();
 }
 
 /** `commit` is a view of `body`. */
@@ -65,7 +68,7 @@ export function decodeCommitTaken(body: Buffer): NumberedTaken & { readonly comm
   return { number, taken: decodeTaken(bytes), commit: reader.rest() };
 }
 
-function decodeTaken(bytes: Buffer): readonly Taken[] {
+export function decodeTaken(bytes: Buffer): readonly Taken[] {
   const reader = new ByteReader('what was taken', bytes);
   const text = (): string => mapKey(reader.bytes(reader.varint()));
   const all: Taken[] = [];

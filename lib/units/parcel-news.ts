@@ -13,6 +13,8 @@ const againMs = 100;
 interface News {
   readonly numbers: readonly number[];
   readonly sinceMs: number;
+  /** When the oldest of them was taken. */
+  readonly takenAtMs: number;
 }
 
 /** What is to be told again. */
@@ -28,6 +30,7 @@ export class ParcelNews {
   readonly #keptMs: () => number;
   /** The numbers of this turn, by owner. */
   #latest = new Map<number, number[]>();
+  #latestTakenAtMs = Number.POSITIVE_INFINITY;
   /** By owner. */
   readonly #unheard = new Map<number, Unheard>();
 
@@ -36,7 +39,9 @@ export class ParcelNews {
     this.#keptMs = keptMs;
   }
 
-  add(owner: number, number: number): void {
+  /** `takenAtMs`: if that is long ago. */
+  add(owner: number, number: number, takenAtMs: number = Number.POSITIVE_INFINITY): void {
+    this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, takenAtMs);
     if (this.#latest.size === 0) this.#parts.system.timers.soon(() => this.#tellAll());
     const numbers = this.#latest.get(owner);
     if (numbers === undefined) this.#latest.set(owner, [number]);
@@ -47,7 +52,9 @@ export class ParcelNews {
     const latest = this.#latest;
     this.#latest = new Map();
     const sinceMs = this.#parts.system.clock.monotonicMs();
-    for (const [owner, numbers] of latest) this.#tell(owner, [{ numbers, sinceMs }]);
+    const takenAtMs = Math.min(this.#latestTakenAtMs, sinceMs);
+    this.#latestTakenAtMs = Number.POSITIVE_INFINITY;
+    for (const [owner, numbers] of latest) this.#tell(owner, [{ numbers, sinceMs, takenAtMs }]);
   }
 
   #tell(owner: number, news: readonly News[]): void {
@@ -63,12 +70,15 @@ export class ParcelNews {
   }
 
   #tellLater(owner: number, news: readonly News[]): void {
-    const nowMs = this.#parts.system.clock.monotonicMs();
     const unheard = this.#unheard.get(owner);
     if (unheard === undefined) {
-      this.#unheard.set(owner, { news: [...news], sinceMs: nowMs });
+      const sinceMs = this.#parts.system.clock.monotonicMs();
+      this.#unheard.set(owner, { news: [...news], sinceMs });
       this.#await(owner);
-    } else if (nowMs - unheard.sinceMs < this.#keptMs()) unheard.news.push(...news);
+      return;
+    }
+    const latestMs = unheard.sinceMs + this.#keptMs();
+    for (const one of news) if (one.takenAtMs < latestMs) unheard.news.push(one);
   }
 
   /** Until the owner is there, or no member any more. */
@@ -89,7 +99,8 @@ export class ParcelNews {
 
   #renewed(news: readonly News[]): readonly News[] {
     const numbers = news.flatMap((one) => one.numbers);
-    return [{ numbers, sinceMs: this.#parts.system.clock.monotonicMs() }];
+    const sinceMs = this.#parts.system.clock.monotonicMs();
+    return [{ numbers, sinceMs, takenAtMs: sinceMs }];
   }
 
   /** What an owner has put back by now that was there all the time is no news to it. */

@@ -2,19 +2,20 @@
  * Elements that a command has taken out of a key (BRPOP, ZPOPMIN, ...), on their way to its client.
  * The removal is stored before the client is answered, and any node may die in between. So all
  * owners of the key keep what was taken until the client's node tells them that the answer is
- * written. What is not delivered in time goes back where it was: it may be had twice then. It is
- * lost if the first owner dies with the removal stored, before another owner has heard of it.
+ * written. What is not delivered in time goes back where it was: it may be had twice then. The node
+ * that has decided keeps it in its storage too, because it may die before another one has heard.
  *
  *   first owner --removal, with the parcel--> the other owners
  *               --answer, with its label----> node of the client --delivered--> all owners
  *
  * A node writes no answer to its client that is older than a request may be, and the owners wait
  * for twice as long. So nothing goes back on its way while the nodes are there. An owner that was
- * not, because it stood still or was cut off, waits once more: it may not have heard yet.
+ * not, because it was down, stood still or cut off, waits once more: it may not have heard yet.
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
 import { nothing, outcomeOf } from '../base/later.ts';
+import type { Stamp } from '../causal/record.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import type { Place } from '../records/place.ts';
@@ -26,6 +27,7 @@ import {
 } from './parcel-messages.ts';
 import { ParcelNews } from './parcel-news.ts';
 import { unitKinds } from './peer-kinds.ts';
+import { StoredParcels } from './stored-parcels.ts';
 import type { Parcel, Taken, Unit, Units } from './unit.ts';
 import { encodeCommit } from './unit-messages.ts';
 
@@ -34,10 +36,17 @@ const keptMax = 100_000;
 /** The time between two owners that put back the same: the later one hears of it and need not. */
 const apartMs = 1000;
 
-type ParcelParts = AskingParts & Pick<Parts, 'succession'>;
+type ParcelParts = AskingParts & Pick<Parts, 'newestStamp' | 'replica' | 'store' | 'succession'>;
 
-interface Kept {
+interface Contents {
   readonly taken: readonly Taken[];
+  /** No lower than those of its elements: a flush above it would have taken them. */
+  readonly stamp: Stamp;
+}
+
+interface Kept extends Contents {
+  /** An earlier process of this node has packed it. */
+  readonly isLeftOver: boolean;
   /** By the monotonic clock. */
   readonly sinceMs: number;
   readonly wait: Wait;
@@ -45,13 +54,13 @@ interface Kept {
 
 /** How something goes back. */
 interface Return {
-  /** The client has it after all. */
-  isDelivered(): boolean;
+  /** The client has it after all, or its database was flushed. */
+  isVoid(): boolean;
   done(): void;
   failed(): void;
 }
 
-const fromHere: Return = { isDelivered: () => false, done: nothing, failed: nothing };
+const fromHere: Return = { isVoid: () => false, done: nothing, failed: nothing };
 
 export class Parcels {
   readonly #parts: ParcelParts;
@@ -63,6 +72,7 @@ export class Parcels {
   #deliveredBefore = new Set<number>();
   #turnAtMs = 0;
   readonly #news: ParcelNews;
+  readonly #stored: StoredParcels;
 
   /** `units`: those in force now. */
   constructor(parts: ParcelParts, units: () => Pick<Units, 'run'>) {
@@ -71,6 +81,12 @@ export class Parcels {
     const keptMs = (): number => 2 * parts.settings().timeoutMs;
     this.#due = new DelayLine(parts.system, keptMs);
     this.#news = new ParcelNews(parts, keptMs);
+    this.#stored = new StoredParcels(parts);
+  }
+
+  /** Keeps what the last process of this node has left. */
+  async restore(): Promise<void> {
+    for (const parcel of await this.#stored.read()) this.#keep(parcel.number, parcel, true);
   }
 
   /** Where no other node can lose the answer: it goes back only if the client has gone. */
@@ -82,22 +98,37 @@ export class Parcels {
     };
   }
 
-  /** What a unit of this node has taken, for the other owners and for the client. */
+  /** What a unit of this node has taken; call it before the removal is stored. */
   pack(taken: readonly Taken[]): NumberedTaken & { readonly sent: Parcel | undefined } {
     const number = this.#parts.system.random.u48();
-    this.keep(number, taken);
+    const parcel = { number, taken, stamp: this.#stampOf(taken) };
+    if (this.#keep(number, parcel)) this.#stored.add(parcel);
     const [first] = taken;
     return { number, taken, sent: first && this.#sent(number, first.place) };
   }
 
   /** Until it is delivered. */
   keep(number: number, taken: readonly Taken[]): void {
-    if (this.#isDelivered(number) || this.#kept.has(number) || this.#kept.size >= keptMax) return;
+    this.#keep(number, { taken, stamp: this.#stampOf(taken) });
+  }
+
+  /** False if it is known already, or there is no room. */
+  #keep(number: number, { taken, stamp }: Contents, isLeftOver = false): boolean {
+    const isKnown = this.#isDelivered(number) || this.#kept.has(number);
+    if (isKnown || this.#kept.size >= keptMax) return false;
     this.#kept.set(number, {
       taken,
+      stamp,
+      isLeftOver,
       sinceMs: this.#parts.system.clock.monotonicMs(),
       wait: this.#due.add({ waited: () => this.#putBackLate(number) }),
     });
+    return true;
+  }
+
+  #stampOf([first]: readonly Taken[]): Stamp {
+    const { newestStamp, replica } = this.#parts;
+    return Math.max(newestStamp(), replica.flushed.of(first?.place.db ?? 0));
   }
 
   /** `place`: of a key whose owners keep it. */
@@ -132,6 +163,7 @@ export class Parcels {
     }
     for (const number of numbers) {
       this.#forget(number);
+      this.#stored.remove(number);
       this.#delivered.add(number);
     }
   }
@@ -147,12 +179,13 @@ export class Parcels {
     return kept;
   }
 
-  #end(number: number, { slot }: Place): void {
+  /** `keptSinceMs`: set if it has gone back. */
+  #end(number: number, { slot }: Place, keptSinceMs?: number): void {
     const { ring } = this.#parts;
+    this.forgetDelivered([number]);
     // While the owners change, one of the former ones keeps it.
     for (const owner of new Set(ring.ownerSets(slot).flat())) {
-      if (owner === ring.self) this.forgetDelivered([number]);
-      else this.#news.add(owner, number);
+      if (owner !== ring.self) this.#news.add(owner, number, keptSinceMs);
     }
   }
 
@@ -163,12 +196,12 @@ export class Parcels {
     if (kept === undefined || first === undefined) return;
     if (!ring.isOwner(first.place.slot)) {
       this.#forget(number);
-      this.#handOn({ number, taken: kept.taken }, first.place);
+      this.#handOn(number, kept, first.place);
       return;
     }
     if (this.#wasAway(kept, first.place)) {
       this.#forget(number);
-      this.keep(number, kept.taken);
+      this.#keep(number, kept);
       return;
     }
     const rank = Math.max(0, ring.ownersOf(first.place.slot).indexOf(ring.self));
@@ -176,43 +209,45 @@ export class Parcels {
   }
 
   /** The key has got other owners, which alone can put it back, or know that it is delivered. */
-  #handOn(parcel: NumberedTaken, { slot }: Place): void {
+  #handOn(number: number, kept: Contents, { slot }: Place): void {
     const { ring, settings, transport } = this.#parts;
-    const body = encodeCommitTaken(parcel, encodeCommit(0, []));
-    for (const owner of ring.ownersOf(slot)) {
-      transport
-        .call(ring.idOf(owner), unitKinds.commitTaken, body, settings().timeoutMs)
-        .listen(nothing, nothing);
-    }
+    const body = encodeCommitTaken({ number, taken: kept.taken }, encodeCommit(0, []));
+    const send = (owner: number): PromiseLike<Buffer> =>
+      transport.call(ring.idOf(owner), unitKinds.commitTaken, body, settings().timeoutMs);
+    Promise.any(ring.ownersOf(slot).map(send)).then(
+      () => this.#stored.remove(number),
+      () => this.#keep(number, kept),
+    );
   }
 
   /** Whether this node may have missed that the client has it. */
-  #wasAway({ sinceMs }: Kept, { db, slot }: Place): boolean {
+  #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: Place): boolean {
     const { ring, settings, succession } = this.#parts;
     const owners = ring.ownersOf(slot);
     const needed = Math.min(settings().quorum(db).wanted, owners.length);
-    return succession.stoodStillSince(sinceMs) || ring.countTaking(owners) < needed;
+    return isLeftOver || succession.stoodStillSince(sinceMs) || ring.countTaking(owners) < needed;
   }
 
   /** If this node still has it; else an owner does it in time. */
   #return(number: number): void {
-    const taken = this.#forget(number)?.taken ?? [];
-    const [first] = taken;
-    if (first === undefined) return;
-    this.#putBack(taken, {
-      isDelivered: () => this.#isDelivered(number),
-      done: () => this.#end(number, first.place),
-      failed: () => this.keep(number, taken),
+    const kept = this.#forget(number);
+    const [first] = kept?.taken ?? [];
+    if (kept === undefined || first === undefined) return;
+    const isFlushed = (): boolean => this.#parts.replica.flushed.of(first.place.db) > kept.stamp;
+    this.#putBack(kept.taken, {
+      isVoid: () => this.#isDelivered(number) || isFlushed(),
+      done: () => this.#end(number, first.place, kept.sinceMs),
+      failed: () => this.#keep(number, kept),
     });
   }
 
-  #putBack(taken: readonly Taken[], { isDelivered, done, failed }: Return): void {
+  #putBack(taken: readonly Taken[], { isVoid, done, failed }: Return): void {
     const { log } = this.#parts.system;
     const keys = taken.map(({ place }) => ({ db: place.db, key: place.key }));
     outcomeOf(
       () =>
         this.#units().run({ keys }, (unit) => {
-          if (!isDelivered()) putBack(unit, taken);
+          if (!isVoid()) putBack(unit, taken);
         }),
       () => {
         log.verbose('elements that their client has not got are back', { keys: keys.length });

@@ -214,7 +214,7 @@ export class UnitCommits {
 
   /**
    * While the owners change, or where the keys have different ones: record by record. What it has
-   * taken is kept by this node alone.
+   * taken is kept by this node alone, in its storage too.
    */
   #commitApart(changed: Outcome['changed'], w: number, life: Life): Later<void> {
     const { ring, replica } = this.#parts;

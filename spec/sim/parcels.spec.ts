@@ -63,6 +63,71 @@ describe('an element on its way to its client', () => {
     });
   }
 
+  it('is not lost when its removal is stored, and no other owner has heard of it', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [first = 0, ...others] = owners.map((name) => Number(name.slice(1)) - 1);
+    const [witness = 0] = others;
+    for (const delayMs of delaysMs) {
+      await ring.run(witness, 'RPUSH', 'queue', 'job');
+      let got: unknown;
+      ring.begin(first, ring.session(first), 'LPOP', 'queue').listen((value) => {
+        got = value;
+      }, nothing);
+      await ring.time.advance(delayMs);
+      for (const other of others) ring.cut(first, other);
+      await ring.time.advance(20);
+      ring.crash(first, 'process');
+      for (const other of others) ring.mend(first, other);
+      await ring.time.advance(downMs);
+      await ring.time.run(ring.start(first));
+      await ring.time.advance(backMs);
+      const left = await ring.run(first, 'LRANGE', 'queue', 0, -1);
+      if (got !== 'job') expect(left, `after ${delayMs} ms`).to.deep.equal(['job']);
+      await ring.run(witness, 'DEL', 'queue');
+    }
+  });
+
+  it('is not lost when all nodes die', async () => {
+    for (const delayMs of delaysMs) {
+      await ring.run(0, 'RPUSH', 'queue', 'job');
+      const session = ring.session(0);
+      session.parcels = [];
+      ring.begin(0, session, 'LPOP', 'queue').listen(nothing, nothing);
+      await ring.time.advance(10 + delayMs);
+      for (const node of ring.present) ring.crash(node, 'process');
+      await ring.time.run(Promise.all([0, 1, 2].map((node) => ring.start(node))));
+      await ring.time.advance(backMs);
+      expect(await ring.run(0, 'LPOP', 'queue', 5), `after ${delayMs} ms`).to.deep.equal(['job']);
+    }
+  });
+
+  it('goes back once, however long its first owner is down', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    await ring.run(other, 'RPUSH', 'queue', 'job', 'next');
+    const session = ring.session(first);
+    session.parcels = [];
+    await ring.time.run(Promise.resolve(ring.begin(first, session, 'LPOP', 'queue')));
+    ring.crash(first, 'process');
+    await ring.time.advance(downMs);
+    expect(await ring.run(other, 'RPOP', 'queue')).to.equal('next');
+    await ring.time.advance(backMs);
+    expect(await ring.run(other, 'LPOP', 'queue')).to.equal('job');
+    await ring.time.run(ring.start(first));
+    await ring.time.advance(backMs);
+    expect(await ring.run(first, 'LLEN', 'queue')).to.equal(0);
+  });
+
+  it('does not go back into a database that was flushed since', async () => {
+    await ring.run(0, 'RPUSH', 'queue', 'job');
+    const session = ring.session(0);
+    session.parcels = [];
+    await ring.time.run(Promise.resolve(ring.begin(0, session, 'LPOP', 'queue')));
+    await ring.run(1, 'FLUSHDB');
+    await ring.time.advance(backMs);
+    expect(await ring.run(1, 'DBSIZE')).to.equal(0);
+  });
+
   it('comes once, while one node after the other stops and starts', async () => {
     const got: string[] = [];
     const answers: PromiseLike<unknown>[] = [];

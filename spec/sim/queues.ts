@@ -7,8 +7,7 @@
  *   C2  all nodes answer the same, and the length is that of what can be read
  *   C3  while nothing fails each element is given out once; else once by each side at worst
  *
- * What was taken for a client that got no answer has gone back by the end (lib/units/parcels.ts),
- * unless all processes have ended that knew of it.
+ * What was taken for a client that got no answer has gone back by the end (lib/units/parcels.ts).
  */
 import { type Errands, type Findings, nodes, type Requests, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -110,13 +109,6 @@ interface Addition {
   times: number;
 }
 
-/** A client has asked for an element and got no answer, or one of the second attempt. */
-interface Unanswered {
-  readonly key: string;
-  /** By node, when it was asked; undefined: the node was not there. */
-  readonly deaths: readonly (number | undefined)[];
-}
-
 /** In every other ring a single owner may write, so that all sides of a split do. */
 export function simulateQueues(seed: number): Promise<Outcome> {
   const kind = seed % 2 === 0 ? { quorum: '3 1 1', sides: nodes } : { sides: 2 };
@@ -134,9 +126,6 @@ class Workshop {
   readonly #name: string;
   readonly #kind: Kind;
   readonly #additions = new Map<string, Addition>();
-  readonly #unanswered: Unanswered[] = [];
-  /** How often the process of each node has ended, and with it what that knew. */
-  readonly #deaths = new Array<number>(nodes).fill(0);
   readonly #failures: string[] = [];
   readonly #counts = new Map<string, number>();
 
@@ -201,11 +190,7 @@ class Workshop {
 
   async #take(node: number, key: string): Promise<void> {
     const { take, taken, remove } = this.#kind;
-    const { ring } = this.#errands;
-    const deaths = this.#deaths.map((count, one) => (ring.at(one).isUp ? count : undefined));
     const [answer] = await this.#ask(node, take(key, this.#random));
-    const isLater = deaths.some((count, one) => count !== undefined && count !== this.#deaths[one]);
-    if (answer === undefined || isLater) this.#unanswered.push({ key, deaths });
     if (answer === undefined || isError(answer)) {
       if (this.#trouble === 'none') this.#failures.push(`C3: nothing was given: ${answer}`);
       return;
@@ -234,8 +219,6 @@ class Workshop {
     else if (!isUp || paused || kind === 'none') return;
     else if (kind === 'damage') this.#errands.damage(node, forMs, random);
     else this.#errands[kind](node, forMs);
-    const hasDied = kind === 'crash' || kind === 'restart' || kind === 'damage';
-    if (hasDied) this.#deaths[node] = (this.#deaths[node] ?? 0) + 1;
   }
 
   async #answer(node: number): Promise<string> {
@@ -261,15 +244,8 @@ class Workshop {
         if (total > most) this.#failures.push(`C3: ${element} was given ${times} times`);
         if (total > 1) this.#count(`twice, ${this.#trouble}`);
       }
-      const forgotten = this.#unanswered.filter((one) => one.key === key && this.#isForgotten(one));
-      if (lost.length > forgotten.length) {
-        this.#failures.push(`C1: ${key} has lost ${lost} (${this.#trouble})`);
-      } else if (lost.length > 0) this.#count(`lost with all that knew, ${this.#trouble}`);
+      if (lost.length > 0) this.#failures.push(`C1: ${key} has lost ${lost} (${this.#trouble})`);
     }
-  }
-
-  #isForgotten({ deaths }: Unanswered): boolean {
-    return deaths.every((count, node) => count === undefined || count !== this.#deaths[node]);
   }
 
   #count(name: string): void {

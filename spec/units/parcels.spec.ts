@@ -21,6 +21,8 @@ function owner({ wentOnAtMs = 0 } = {}) {
     settings: () => ({ timeoutMs, quorum: () => ({ wanted: 2 }) }),
     ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countTaking: () => 2 },
     succession: { stoodStillSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
+    replica: { flushed: { of: () => 0 } },
+    newestStamp: () => 1,
     transport: { call: () => new Deferred<Buffer>() },
   };
   const run = (): never => {
