@@ -53,11 +53,11 @@ export class CheckedReads {
   }
 
   /** The sealed row. Throws, or fails later, with `corrupt`, `io` or `closed`. */
-  get(key: Buffer): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
     if (this.#reopening !== undefined) return this.#getOnceReopened(key);
     let row: Later<Buffer | undefined>;
     try {
-      row = this.#storage.get(key);
+      row = this.#storage.get(key, isUrgent);
     } catch (error) {
       return this.#afterFailure(key, error);
     }

@@ -57,8 +57,11 @@ export interface Storage {
   open(onFailure?: OnFailure, purpose?: Purpose): Promise<OpenNotes>;
   /** Waits for a batch under way. May be called twice. */
   close(): Promise<void>;
-  /** The value, or undefined. May answer at once when the data is likely in memory. */
-  get(key: Buffer): Later<Buffer | undefined>;
+  /**
+   * The value, or undefined. May answer at once when the data is likely in memory. `isUrgent`: it
+   * does so if it can at all, however slow the disk has been.
+   */
+  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined>;
   /**
    * The value if it was written lately and is still in memory, as a view for this turn; undefined
    * if `get` must be asked.

@@ -246,9 +246,9 @@ export class Store {
     }
   }
 
-  /** The sealed row. Throws, or fails later, with `corrupt`, `io` or `closed`. */
-  get(key: Buffer): Later<Buffer | undefined> {
-    return this.#reads.get(key);
+  /** The sealed row. Throws, or fails later, with `corrupt`, `io` or `closed`. See `Storage`. */
+  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+    return this.#reads.get(key, isUrgent);
   }
 
   /**

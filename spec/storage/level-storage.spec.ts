@@ -29,6 +29,28 @@ async function levelRig(): Promise<StorageRig & { readonly directory: string }> 
 storageContract('LevelStorage', levelRig);
 storeContract('LevelStorage', levelRig);
 
+describe('a slow disk', () => {
+  it('is read in the background, but for what is urgent', async () => {
+    const { directory, system, end } = await levelRig();
+    let nowMs = 0;
+    const clock = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => nowMs++ };
+    const storage = new LevelStorage(join(directory, 'slow'), { ...system, clock });
+    const key = Buffer.from('key');
+    try {
+      await storage.open();
+      await storage.batch([{ key, row: key }], false);
+      const usual = Array.from({ length: 20 }, () => storage.get(key));
+      const urgent = Array.from({ length: 20 }, () => storage.get(key, true));
+      await Promise.all(usual);
+      expect(usual.at(-1)).to.be.a('promise');
+      expect(urgent).to.deep.equal(Array(20).fill(key));
+    } finally {
+      await storage.close();
+      await end();
+    }
+  });
+});
+
 describe('an empty row', () => {
   it('is not empty in LevelDB, whose binding never frees the copy of an empty value', async () => {
     const rig = await levelRig();

@@ -3,7 +3,6 @@
  * use of a row is one step in the key's order, within one turn.
  */
 import { copied, emptyBytes } from '../../base/bytes.ts';
-import { StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
 import { headPlaceOf, type Place } from '../../records/place.ts';
@@ -17,13 +16,8 @@ import { Overlay, Pending } from './overlay.ts';
 import { RecordCache } from './record-cache.ts';
 import type { RecordFollower } from './record-follower.ts';
 import type { RowBatch, RowSink } from './row-batch.ts';
+import { type Access, load, readNow } from './row-reads.ts';
 import { clusterDatabase, type SlotCounts } from './slot-counts.ts';
-
-/**
- * read, read-past      remembers that there is nothing
- * read-past, overwrite a corrupt row counts as nothing
- */
-export type Access = 'read' | 'read-past' | 'change' | 'overwrite';
 
 /**
  * The row is a view for this turn. `pending`: its commit, if that is under way. `corrupt`: the
@@ -165,7 +159,7 @@ export class Rows implements RowSink<Pending> {
   /** As `together` does for its keys, if this one is in memory or an element. */
   readonly find: FindRow = (place) => {
     if (!this.#isFree(place)) return undefined;
-    return this.#inMemory(place) ?? (place.isElement ? this.#readNow(place) : undefined);
+    return this.#inMemory(place) ?? (place.isElement ? readNow(this.#store, place) : undefined);
   };
 
   /**
@@ -194,21 +188,6 @@ export class Rows implements RowSink<Pending> {
         return copy === undefined ? find(place) : (this.#inMemory(place) ?? copy);
       });
     return this.#hold(sorted, new Map(), run, goesOn);
-  }
-
-  /**
-   * Reads the row of an element that a unit has come upon, in the same turn: a unit that changes a
-   * thousand of them need not run again. undefined: the disk is slow, or has a corrupt row.
-   */
-  #readNow({ storageKey }: Place): Buffer | undefined {
-    try {
-      const row = this.#store.get(storageKey);
-      if (!isLater(row)) return row ?? emptyBytes;
-      row.then(nothing, nothing);
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-    }
-    return undefined;
   }
 
   /** Takes the turns of the keys one after the other, and keeps a copy of each row. */
@@ -396,7 +375,7 @@ export class Rows implements RowSink<Pending> {
     const cached = this.#cache.get(place.memoryHash, place.storageKey);
     if (cached !== undefined) return use(nonEmpty(cached), undefined, undefined);
     if (!this.#filter.mayHold(place)) return use(undefined, undefined, undefined);
-    return after(this.#load(place, access), (row) => {
+    return after(load(this.#store, place, access), (row) => {
       if (row === 'corrupt') {
         return use(undefined, undefined, this.#store.corruptRow(place.storageKey));
       }
@@ -406,27 +385,12 @@ export class Rows implements RowSink<Pending> {
       return use(row, undefined, undefined);
     });
   }
-
-  #load(place: Place, access: Access): Later<Buffer | 'corrupt' | undefined> {
-    if (access === 'read' || access === 'change') return this.#store.get(place.storageKey);
-    try {
-      const row = this.#store.get(place.storageKey);
-      return isLater(row) ? row.then((found) => found, passCorrupt) : row;
-    } catch (error) {
-      return passCorrupt(error);
-    }
-  }
 }
 
 /** Keys that are taken in one go. */
 const depthMax = 100;
 
 const noChange: Hash64 = { low: 0, high: 0 };
-
-function passCorrupt(error: unknown): 'corrupt' {
-  if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-  return 'corrupt';
-}
 
 function resultOf<T>({ pending, result }: Step<T>): Later<T> {
   return pending === undefined ? result : pending.answer(result);

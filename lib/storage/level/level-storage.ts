@@ -152,12 +152,11 @@ export class LevelStorage implements Engine {
 
   recent(): undefined {}
 
-  get(key: Buffer): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent = false): Later<Buffer | undefined> {
     const level = this.#open();
     this.#readsSinceProbe += 1;
-    if (this.#readMeanMs > coldReadMs && this.#readsSinceProbe < readsPerProbe) {
-      return readLater(level, key);
-    }
+    const isCold = this.#readMeanMs > coldReadMs && this.#readsSinceProbe < readsPerProbe;
+    if (isCold && !isUrgent) return readLater(level, key);
     this.#readsSinceProbe = 0;
     const startMs = this.#system.clock.monotonicMs();
     try {

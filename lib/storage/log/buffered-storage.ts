@@ -160,9 +160,9 @@ export class BufferedStorage implements Storage {
     await this.#engine.close();
   }
 
-  get(key: Buffer): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
     const row = this.#open().buffer.get(key);
-    if (row === undefined) return this.#engine.get(key);
+    if (row === undefined) return this.#engine.get(key, isUrgent);
     return row === 'deleted' ? undefined : own(row);
   }
 

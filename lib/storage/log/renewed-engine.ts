@@ -81,8 +81,8 @@ export class RenewedEngine implements Storage {
 
   recent(): undefined {}
 
-  get(key: Buffer): Later<Buffer | undefined> {
-    if (!this.#isClosed) return this.#engine.get(key);
+  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+    if (!this.#isClosed) return this.#engine.get(key, isUrgent);
     return this.#afterRenewal(() => this.#engine.get(key));
   }
 
