@@ -141,6 +141,10 @@ export class Elements {
     return { next: next < hashes ? next : 0, page };
   }
 
+  isRanked(order: Order): boolean {
+    return this.#orders[order] !== undefined;
+  }
+
   /** Valid until the next change. */
   ranked(order: Order): Ranked {
     const known = this.#orders[order];

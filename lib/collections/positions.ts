@@ -38,16 +38,16 @@ export function positionAfter(last: string | undefined, nowMs: number, mark: num
 }
 
 /** The elements of a new list with these items. `mark` draws one for each. */
-export function itemsFrom(
+export function* itemsFrom(
   items: readonly string[],
   nowMs: number,
   mark: () => number,
-): readonly (readonly [position: string, item: string])[] {
+): Generator<readonly [position: string, item: string]> {
   let last: string | undefined;
-  return items.map((item) => {
+  for (const item of items) {
     last = positionAfter(last, nowMs, mark());
-    return [last, item];
-  });
+    yield [last, item];
+  }
 }
 
 /** The position of an item that is pushed before the first one. */

@@ -29,7 +29,6 @@ import { ceased, timesAnew } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { encodeReply, readReply } from '../protocol/reply-codec.ts';
 import { slotOf } from '../ring/slots.ts';
-import type { Parcel } from '../units/unit.ts';
 import { keyText } from '../units/unit.ts';
 import type { Call } from './command.ts';
 import type { CommandIndex } from './command-index.ts';
@@ -170,7 +169,7 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
 function replyOf({ ports, session }: Call, body: Buffer, askedAtMs: number): Reply {
   try {
     const reader = new ByteReader('an answer', own(body));
-    const reply = readReply(reader);
+    const reply = readReply(reader, ports.goesOn);
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
       session.expects(ports.parcels.received(label, askedAtMs));
@@ -203,12 +202,13 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   assert(exec !== undefined, 'the table has EXEC');
   return after(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.text === hasCeased) throw new RedisError(ceased);
-    return after(call.ports.pubsub.settled(), () => encodeAnswer(reply, session.parcels));
+    return after(call.ports.pubsub.settled(), () => encodeAnswer(call, reply));
   });
 }
 
-function encodeAnswer(reply: Reply, parcels: readonly Parcel[] = []): Buffer {
-  const encoded = encodeReply(reply);
+function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
+  const { parcels = [] } = session;
+  const encoded = encodeReply(reply, ports.goesOn);
   if (parcels.length === 0) return encoded;
   const writer = new ByteWriter(usualBytes).bytes(encoded);
   for (const { label } of parcels) writer.text(label);

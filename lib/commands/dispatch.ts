@@ -36,4 +36,6 @@ export interface Dispatch {
    * fault of this program (AssertionFailure) comes through, and stops the node.
    */
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply>;
+  /** A long reply is being encoded: see `Ports.goesOn`. */
+  goesOn(): void;
 }

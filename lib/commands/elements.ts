@@ -121,20 +121,28 @@ export function changed(call: Call, key: Buffer, event: KeyEvent, elements: KeyE
   tell(call, key, elements.takeNews() ? [keyEvents.new, ...events] : events);
 }
 
-/** The most elements that a command copies: all other clients wait for about a second. */
+/** The most elements that a command copies with a record for each: others wait for seconds. */
 export const copiedMax = 100_000;
+/** The same in crates (filling.ts), which go to each owner in one message. */
+export const cratedMax = 2_000_000;
+const cratedBytesMax = 256 * 1024 * 1024;
 
-export function checkCopied(elements: number): void {
-  if (elements <= copiedMax) return;
+export function checkCopied(elements: number, most: number = copiedMax): void {
+  if (elements <= most) return;
   throw new RedisError(
-    `ERR at most ${copiedMax} elements can be copied at once, because all other clients wait; ` +
+    `ERR at most ${most} elements can be copied at once, because all other clients wait; ` +
       `these are ${elements}`,
   );
 }
 
 /** What the STORE forms do with their result. */
 export const storeElements: typeof replaceElements = (call, key, kind, elements, event) => {
-  checkCopied(elements.length);
+  const { length } = elements;
+  if (length > copiedMax) {
+    const bytes = elements.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+    const fits = bytes <= cratedBytesMax && mayFill(call.ports, length);
+    checkCopied(length, fits ? cratedMax : copiedMax);
+  }
   return replaceElements(call, key, kind, elements, event);
 };
 

@@ -32,7 +32,7 @@ export function fillNow(
   elements: Iterable<readonly [name: string, value: string]>,
 ): void {
   const destination = target.newDestination();
-  for (const _ of crated(elements, { ...destination, order: undefined }));
+  for (const _ of crated(elements, { ...destination, order: undefined })) unit.goesOn();
   const fill = target.newFill();
   unit.store(db, key, { fill, first: 0, crates: destination.crates.take() });
   if (target.fill(fill, destination.into)) return;

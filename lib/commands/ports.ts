@@ -173,6 +173,8 @@ export interface Ports {
   readonly changes: RingChanges;
   /** Reads ahead for requests that are about to run. The keys are borrowed. */
   prefetch(keys: readonly Buffer[]): void;
+  /** To be called with each step of a long loop: the other members hear that this node is there. */
+  readonly goesOn: () => void;
   /** Why this node must not serve its clients, or some of what they ask; undefined: it may. */
   refusal(): Refusal | undefined;
   /** Changes when another member is let in, or the last other one has left. */

@@ -66,6 +66,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
     lastLife: (db, key) => coordination.lastLife(db, key),
     changes: changesOf(anatomy, ports),
     prefetch: (keys) => coordination.prefetch(keys),
+    goesOn: () => coordination.goesOn(),
     refusal: () => founding.refusal ?? refusals.current,
     outage: () => readiness.outage,
     get severalMembers() {

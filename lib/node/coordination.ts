@@ -118,6 +118,11 @@ export class Coordination {
     return this.severalMembers && this.#parts.succession.stoodStillSince(sinceMs);
   }
 
+  /** See `Succession`. */
+  goesOn(): void {
+    if (this.severalMembers) this.#parts.succession.goesOn();
+  }
+
   get holdBack(): HoldBack {
     return this.#parts.holdBack;
   }

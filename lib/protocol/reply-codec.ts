@@ -19,11 +19,13 @@ import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
+import { nothing } from '../base/later.ts';
 import {
   DecimalReply,
   DoubleReply,
   ErrorReply,
   GroupedReply,
+  longMin,
   MapReply,
   noReply,
   nullArray,
@@ -62,7 +64,17 @@ const codes = {
 } as const;
 
 type KindOfReply = Extract<Reply, { readonly kind: string }>;
-type Read = (reader: ByteReader, depth: number) => Reply;
+type Read = (reader: ByteReader, level: Level) => Reply;
+
+/** How deep a reply lies, and what is called with each item of a long one. */
+interface Level {
+  readonly depth: number;
+  readonly goesOn: () => void;
+}
+
+function below({ depth, goesOn }: Level): Level {
+  return { depth: depth + 1, goesOn };
+}
 
 /** Readers, by code. */
 const reads: readonly Read[] = [
@@ -78,19 +90,19 @@ const reads: readonly Read[] = [
   (reader) => new ErrorReply(readText(reader)),
   (reader) => new Verbatim(readText(reader)),
   readReplies,
-  (reader, depth) => new SetReply(readReplies(reader, depth)),
-  (reader, depth) => new MapReply(readEntries(reader, depth)),
+  (reader, level) => new SetReply(readReplies(reader, level)),
+  (reader, level) => new MapReply(readEntries(reader, level)),
   (reader) => reader.byte() === 1,
-  (reader, depth) => new PairsReply(readEntries(reader, depth)),
+  (reader, level) => new PairsReply(readEntries(reader, level)),
   (reader) => new DecimalReply(readDouble(reader)),
-  (reader, depth) => new GroupedReply(readEntries(reader, depth)),
+  (reader, level) => new GroupedReply(readEntries(reader, level)),
 ];
 
 const usualBytes = 256;
 
-export function encodeReply(reply: Reply): Buffer {
+export function encodeReply(reply: Reply, goesOn: () => void = nothing): Buffer {
   const writer = new ByteWriter(usualBytes);
-  write(writer, reply, 0);
+  write(writer, reply, { depth: 0, goesOn });
   return writer.done();
 }
 
@@ -103,12 +115,12 @@ export function decodeReply(source: Buffer): Reply {
 }
 
 /** As `decodeReply`, for a reply that something follows. */
-export function readReply(reader: ByteReader): Reply {
-  return read(reader, 0);
+export function readReply(reader: ByteReader, goesOn: () => void = nothing): Reply {
+  return read(reader, { depth: 0, goesOn });
 }
 
-function write(writer: ByteWriter, reply: Reply, depth: number): void {
-  if (depth > replyDepthMax) throw new RedisError(tooDeep);
+function write(writer: ByteWriter, reply: Reply, level: Level): void {
+  if (level.depth > replyDepthMax) throw new RedisError(tooDeep);
   if (reply === null) writer.byte(codes.null);
   else if (typeof reply === 'number') writeDouble(writer.byte(codes.number), reply);
   else if (typeof reply === 'boolean') writer.byte(codes.boolean).byte(Number(reply));
@@ -116,11 +128,11 @@ function write(writer: ByteWriter, reply: Reply, depth: number): void {
     writer.byte(codes.bigint).fill(8, (target, at) => target.writeBigInt64BE(reply, at));
   } else if (typeof reply === 'string') writeText(writer.byte(codes.text), reply);
   else if (Buffer.isBuffer(reply)) writer.byte(codes.bytes).text(reply);
-  else if ('kind' in reply) writeKind(writer, reply, depth);
-  else writeReplies(writer.byte(codes.array), reply, depth);
+  else if ('kind' in reply) writeKind(writer, reply, level);
+  else writeReplies(writer.byte(codes.array), reply, level);
 }
 
-function writeKind(writer: ByteWriter, reply: KindOfReply, depth: number): void {
+function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
   switch (reply.kind) {
     case 'null-array':
       writer.byte(codes.nullArray);
@@ -141,19 +153,15 @@ function writeKind(writer: ByteWriter, reply: KindOfReply, depth: number): void 
       writeText(writer.byte(codes[reply.kind]), reply.text);
       break;
     case 'set':
-      writeReplies(writer.byte(codes.set), reply.items, depth);
+      writeReplies(writer.byte(codes.set), reply.items, level);
       break;
     case 'map':
     case 'pairs':
     case 'grouped':
-      writer.byte(codes[reply.kind]).varint(reply.entries.length);
-      for (const [key, value] of reply.entries) {
-        write(writer, key, depth + 1);
-        write(writer, value, depth + 1);
-      }
+      writeEntries(writer.byte(codes[reply.kind]), reply.entries, level);
       break;
     case 'prepared':
-      write(writer, reply.reply, depth);
+      write(writer, reply.reply, level);
       break;
     case 'push':
     case 'replies':
@@ -171,17 +179,31 @@ function writeText(writer: ByteWriter, text: string): void {
   writer.text(Buffer.from(text));
 }
 
-function writeReplies(writer: ByteWriter, replies: readonly Reply[], depth: number): void {
+function writeReplies(writer: ByteWriter, replies: readonly Reply[], level: Level): void {
   writer.varint(replies.length);
-  for (const reply of replies) write(writer, reply, depth + 1);
+  const inner = below(level);
+  for (const reply of replies) {
+    if (replies.length >= longMin) level.goesOn();
+    write(writer, reply, inner);
+  }
 }
 
-function read(reader: ByteReader, depth: number): Reply {
-  if (depth > replyDepthMax) throw reader.error('lies too deep');
+function writeEntries(writer: ByteWriter, entries: MapReply['entries'], level: Level): void {
+  writer.varint(entries.length);
+  const inner = below(level);
+  for (const [key, value] of entries) {
+    if (entries.length >= longMin) level.goesOn();
+    write(writer, key, inner);
+    write(writer, value, inner);
+  }
+}
+
+function read(reader: ByteReader, level: Level): Reply {
+  if (level.depth > replyDepthMax) throw reader.error('lies too deep');
   const code = reader.byte();
   const readRest = reads[code];
   if (readRest === undefined) throw new CodecError(`reply code ${code} is not known`);
-  return readRest(reader, depth);
+  return readRest(reader, level);
 }
 
 function readDouble(reader: ByteReader): number {
@@ -196,20 +218,26 @@ function readText(reader: ByteReader): string {
   return readBytes(reader).toString();
 }
 
-function readReplies(reader: ByteReader, depth: number): Reply[] {
+function readReplies(reader: ByteReader, level: Level): Reply[] {
   const count = reader.varint();
   reader.need(count);
   const replies: Reply[] = [];
-  for (let index = 0; index < count; index += 1) replies.push(read(reader, depth + 1));
+  const inner = below(level);
+  for (let index = 0; index < count; index += 1) {
+    if (count >= longMin) level.goesOn();
+    replies.push(read(reader, inner));
+  }
   return replies;
 }
 
-function readEntries(reader: ByteReader, depth: number): [Reply, Reply][] {
+function readEntries(reader: ByteReader, level: Level): [Reply, Reply][] {
   const count = reader.varint();
   reader.need(count * 2);
   const entries: [Reply, Reply][] = [];
+  const inner = below(level);
   for (let index = 0; index < count; index += 1) {
-    entries.push([read(reader, depth + 1), read(reader, depth + 1)]);
+    if (count >= longMin) level.goesOn();
+    entries.push([read(reader, inner), read(reader, inner)]);
   }
   return entries;
 }

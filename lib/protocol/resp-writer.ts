@@ -18,7 +18,8 @@ import {
   view,
 } from '../base/bytes.ts';
 import { decimalText, doubleText } from '../base/double-text.ts';
-import { Bulk, type MapReply, ok, type Reply } from './reply.ts';
+import { nothing } from '../base/later.ts';
+import { Bulk, longMin, type MapReply, ok, type Reply } from './reply.ts';
 
 export type Protocol = 2 | 3;
 
@@ -58,6 +59,12 @@ export class OutputPages {
   page: Buffer = Buffer.allocUnsafeSlow(pageBytes);
   /** First free byte. */
   at = 0;
+  readonly goesOn: () => void;
+
+  /** `goesOn`: called with each item of a long reply. */
+  constructor(goesOn: () => void = nothing) {
+    this.goesOn = goesOn;
+  }
 
   turn(bytesMin: number): void {
     this.page = Buffer.allocUnsafeSlow(Math.max(pageBytes, bytesMin));
@@ -173,7 +180,8 @@ export class ReplyWriter {
         this.#map(reply, protocol);
         break;
       case 'pairs':
-        this.#items(arrayMark, modern ? reply.entries : reply.entries.flat(), protocol);
+        if (modern) this.#items(arrayMark, reply.entries, protocol);
+        else this.#map(reply, protocol);
         break;
       case 'grouped':
         if (modern) this.#map(reply, protocol);
@@ -210,7 +218,7 @@ export class ReplyWriter {
 
   #double(text: string, protocol: Protocol): void {
     if (protocol === 3) this.#line(doubleMark, text);
-    else this.#bulk(Buffer.from(text));
+    else this.#text(text);
   }
 
   #boolean(reply: boolean, protocol: Protocol): void {
@@ -220,7 +228,11 @@ export class ReplyWriter {
 
   #items(mark: number, items: readonly Reply[], protocol: Protocol): void {
     this.#header(mark, items.length);
-    for (const item of items) this.#encode(item, protocol);
+    const isLong = items.length >= longMin;
+    for (const item of items) {
+      if (isLong) this.#pages.goesOn();
+      this.#encode(item, protocol);
+    }
   }
 
   #map({ entries }: Pick<MapReply, 'entries'>, protocol: Protocol): void {
@@ -228,6 +240,7 @@ export class ReplyWriter {
     if (protocol === 3) this.#header(mapMark, count);
     else this.#header(arrayMark, 2 * count);
     for (const [key, value] of entries) {
+      if (count >= longMin) this.#pages.goesOn();
       this.#encode(key, protocol);
       this.#encode(value, protocol);
     }

@@ -11,6 +11,7 @@
  */
 import { type ByteReader, CodecError } from '../base/byte-reader.ts';
 import { mapKey } from '../base/bytes.ts';
+import { nothing } from '../base/later.ts';
 import { crc64Of } from './crc64.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './packed-lists.ts';
 import { RdbReader } from './rdb-reader.ts';
@@ -30,8 +31,10 @@ const codes = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, stream: 19 } 
 
 export const libraryCode = 245;
 
-export function dumped(value: RdbValue): Buffer {
+/** `goesOn`: called with each step. */
+export function dumped(value: RdbValue, goesOn: () => void = nothing): Buffer {
   const writer = new RdbWriter().byte(codes[value.type]);
+  writer.goesOn = goesOn;
   writeValue(writer, value);
   return sealed(writer);
 }
@@ -87,9 +90,10 @@ export function isDump(bytes: Buffer): boolean {
   return crc64Of(bytes, end + 2).equals(bytes.subarray(end + 2));
 }
 
-/** Strings of the value may be views of `bytes`. */
-export function restored(bytes: Buffer): RdbValue {
+/** Strings of the value may be views of `bytes`. `goesOn`: called with each step. */
+export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue {
   const reader = new RdbReader(bytes, bytes.length - footerBytes);
+  reader.goesOn = goesOn;
   const value = readValue(reader, reader.byte());
   reader.finish();
   return value;
@@ -157,7 +161,10 @@ function texts(reader: RdbReader, count: number): readonly string[] {
 function quicklist(reader: RdbReader, node: () => readonly Buffer[]): RdbValue {
   const items: string[] = [];
   for (let nodes = reader.count(); nodes > 0; nodes -= 1) {
-    for (const item of node()) items.push(mapKey(item));
+    for (const item of node()) {
+      reader.goesOn();
+      items.push(mapKey(item));
+    }
   }
   return list(reader, items);
 }
@@ -173,11 +180,11 @@ function list(reader: ByteReader, items: readonly string[]): RdbValue {
   return { type: 'list', items: some(reader, items) };
 }
 
-function set(reader: ByteReader, members: readonly string[]): RdbValue {
+function set(reader: RdbReader, members: readonly string[]): RdbValue {
   return { type: 'set', members: distinct(reader, some(reader, members), members) };
 }
 
-function hash(reader: ByteReader, flat: readonly string[]): RdbValue {
+function hash(reader: RdbReader, flat: readonly string[]): RdbValue {
   const fields = some(reader, pairs(reader, flat));
   const names = fields.map(([name]) => name);
   return { type: 'hash', fields: distinct(reader, fields, names) };
@@ -189,12 +196,12 @@ function scored(reader: RdbReader, score: () => number): RdbValue {
   return sortedSetOf(reader, members);
 }
 
-function sortedSet(reader: ByteReader, flat: readonly string[]): RdbValue {
+function sortedSet(reader: RdbReader, flat: readonly string[]): RdbValue {
   const members = pairs(reader, flat).map(([member, score]) => [member, scoreOf(score)] as const);
   return sortedSetOf(reader, members);
 }
 
-function sortedSetOf(reader: ByteReader, members: readonly (readonly [string, number])[]) {
+function sortedSetOf(reader: RdbReader, members: readonly (readonly [string, number])[]) {
   if (members.some(([, score]) => Number.isNaN(score))) {
     throw reader.error('has a score that is no number');
   }
@@ -226,10 +233,15 @@ function some<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
 }
 
 function distinct<T>(
-  reader: ByteReader,
+  reader: RdbReader,
   elements: readonly T[],
   names: readonly string[],
 ): readonly T[] {
-  if (new Set(names).size < names.length) throw reader.error('has an element twice');
+  const seen = new Set<string>();
+  for (const name of names) {
+    reader.goesOn();
+    seen.add(name);
+  }
+  if (seen.size < names.length) throw reader.error('has an element twice');
   return elements;
 }

@@ -9,6 +9,7 @@
  */
 import { ByteReader } from '../base/byte-reader.ts';
 import { mapKey } from '../base/bytes.ts';
+import { nothing } from '../base/later.ts';
 import { lzfExpanded } from './lzf.ts';
 import { integer } from './packed-lists.ts';
 
@@ -16,6 +17,9 @@ const encoded = 0xc0;
 const compressed = 0xc3;
 
 export class RdbReader extends ByteReader {
+  /** Called with each string, because many may take long. */
+  goesOn: () => void = nothing;
+
   /** `source` is borrowed; strings are views of it unless they were compressed. */
   constructor(source: Buffer, end: number, start = 0) {
     super('a dump', source, start, end);
@@ -40,6 +44,7 @@ export class RdbReader extends ByteReader {
   }
 
   string(): Buffer {
+    this.goesOn();
     const first = this.byte();
     if (first < encoded) {
       const length = this.#longLength(first);

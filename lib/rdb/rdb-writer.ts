@@ -1,6 +1,7 @@
 /** Writes what `RdbReader` reads, uncompressed. */
 import { ByteWriter } from '../base/byte-writer.ts';
 import { fromMapKey } from '../base/bytes.ts';
+import { nothing } from '../base/later.ts';
 
 const usualBytes = 256;
 /** No longer text is an integer of 32 bits. */
@@ -8,6 +9,9 @@ const integerLengthMax = 11;
 const integerText = /^(?:0|-?[1-9]\d*)$/;
 
 export class RdbWriter extends ByteWriter {
+  /** Called with each string, because many may take long. */
+  goesOn: () => void = nothing;
+
   constructor() {
     super(usualBytes);
   }
@@ -27,6 +31,7 @@ export class RdbWriter extends ByteWriter {
   }
 
   string(bytes: Buffer): this {
+    this.goesOn();
     const text = bytes.length <= integerLengthMax ? bytes.toString('latin1') : '';
     const value = integerText.test(text) ? Number(text) : Number.NaN;
     if (value === (value | 0)) return this.#integer(value);

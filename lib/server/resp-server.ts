@@ -84,7 +84,7 @@ export class RespServer {
       registry: ports.registry,
       system: ports.system,
       limits: new ClientLimits(ports.settings),
-      pages: new OutputPages(),
+      pages: new OutputPages(() => dispatch.goesOn()),
       turns: new Turns(ports.system),
       wake: (connection) => this.#wake(connection),
       closed: (connection) => this.#closed(connection),

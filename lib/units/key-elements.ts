@@ -45,6 +45,7 @@ export interface UnitChanges {
   openElement(place: Place): Draft;
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
+  goesOn(): void;
   /** `remove` does nothing but take these out for the client. */
   taking(taken: Taken, remove: () => void): void;
 }
@@ -62,6 +63,8 @@ export interface KeyCopy {
   readonly elements: ElementsCopy;
 }
 
+/** To go through fewer takes no time that another member could notice. */
+const pacedMin = 1000;
 const noElements = new Elements();
 const noFill: Dot = { actor: 0, stamp: 1 };
 
@@ -296,7 +299,9 @@ export class KeyElements {
 
   /** The elements in an order, with ranks; valid until the next change. */
   ranked(order: Order): Ranked {
-    return (this.#elements ?? noElements).ranked(order);
+    const elements = this.#elements ?? noElements;
+    if (!elements.isRanked(order)) for (const _ of elements.rank(order)) this.#changes.goesOn();
+    return elements.ranked(order);
   }
 
   /** `count` different elements, or all, each as likely as any other. */
@@ -306,7 +311,15 @@ export class KeyElements {
 
   /** In the order in which they came, as far as that is known. */
   [Symbol.iterator](): IterableIterator<Element> {
-    return this.#elements?.[Symbol.iterator]() ?? [].values();
+    const elements = this.#elements ?? noElements;
+    return elements.size < pacedMin ? elements[Symbol.iterator]() : this.#paced(elements);
+  }
+
+  *#paced(elements: Elements): IterableIterator<Element> {
+    for (const element of elements) {
+      this.#changes.goesOn();
+      yield element;
+    }
   }
 
   /** See `Elements`. */

@@ -163,7 +163,6 @@ class RunningUnit implements Unit {
   /** Of an attempt that has emptied a database, which cannot be taken back by itself. */
   failure: unknown;
   readonly #steps: Steps;
-  readonly #goesOn: (() => void) | undefined;
   readonly #furthest: number;
   #asked = 0;
   /** How many answers of each kind were asked for. */
@@ -173,7 +172,6 @@ class RunningUnit implements Unit {
   constructor(ground: UnitGround, open: OpenDraft, drafts: Draft[], steps: Steps) {
     this.nowMs = ground.nowMs;
     this.#steps = steps;
-    this.#goesOn = ground.goesOn;
     this.#furthest = steps.furthest;
     this.view = new UnitView(ground, open, drafts, this);
   }
@@ -206,8 +204,12 @@ class RunningUnit implements Unit {
     this.view.revive(db, key);
   }
 
+  goesOn(): void {
+    this.view.goesOn();
+  }
+
   once<A>(start: () => Later<A>, name?: string): A {
-    this.#goesOn?.();
+    this.goesOn();
     return this.#steps.take(name ?? this.#nextStep(), start);
   }
 

@@ -358,6 +358,10 @@ export class UnitView implements Coordinator, UnitChanges {
     }
   }
 
+  goesOn(): void {
+    this.#ground.goesOn?.();
+  }
+
   #draftOf(place: Place): Draft {
     const draft = this.#openDraft(place, this.flushes.get(place.db));
     if (draft === undefined) this.missing.push(place);
@@ -367,7 +371,7 @@ export class UnitView implements Coordinator, UnitChanges {
 
   /** `undo`: what else has to be changed back with the record. */
   change(draft: Draft, record: Record, undo?: () => void): void {
-    this.#ground.goesOn?.();
+    this.goesOn();
     const collection = draft.knownCollection;
     const before = draft.isChanged ? draft.record : undefined;
     const taken = this.#taking;

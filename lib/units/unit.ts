@@ -58,6 +58,8 @@ export interface Unit {
    * ask for more than in the run before.
    */
   nextCommand(): void;
+  /** To be called with each step of a long loop: the other members hear that this node is there. */
+  goesOn(): void;
   /** The run is void, and goes on only to learn which keys it needs. */
   readonly isVoid: boolean;
   /** The step under way has run before, and has been counted. */

@@ -70,6 +70,8 @@ class FakeDispatch implements Dispatch {
 
   prefetch(): void {}
 
+  goesOn(): void {}
+
   find(): undefined {}
 
   overlaps(_session: Session, args: readonly Buffer[]): Overlap {

@@ -51,7 +51,13 @@ export async function releasedNode(): Promise<Program | undefined> {
       };
       const overlaps: Dispatch['overlaps'] = (...asked) => node.dispatch.overlaps(...asked);
       const prefetch: Dispatch['prefetch'] = (requests) => node.dispatch.prefetch(requests);
-      const dispatch: Dispatch = { execute, overlaps, prefetch, find: () => undefined };
+      const dispatch: Dispatch = {
+        execute,
+        overlaps,
+        prefetch,
+        find: () => undefined,
+        goesOn() {},
+      };
       return { ...node, dispatch, stop: () => node.stop() };
     },
     session: (id, host, nowMs) => new Session(id, 'sim', host, nowMs),

@@ -258,6 +258,7 @@ export class Frame {
       keysInSlot: (slot) => this.keysInSlot(slot),
       lastLife: () => 0,
       changes: this.changes,
+      goesOn: () => {},
       prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       refusal: () => this.refusal,
       outage: () => this.outage,

@@ -98,6 +98,10 @@ export class Dispatcher implements Dispatch {
     this.#ports.prefetch(keys);
   }
 
+  goesOn(): void {
+    this.#ports.goesOn();
+  }
+
   find(args: readonly Buffer[]): CommandEntry | undefined {
     return this.#commands.find(args);
   }

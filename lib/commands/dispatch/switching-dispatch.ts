@@ -34,6 +34,10 @@ export class SwitchingDispatch implements Dispatch {
     this.#current?.prefetch(requests);
   }
 
+  goesOn(): void {
+    this.#current?.goesOn();
+  }
+
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply> {
     const current = this.#current;
     return current === undefined

@@ -3,9 +3,10 @@ import type { Element } from '../../collections/ordering.ts';
 import { itemsFrom } from '../../collections/positions.ts';
 import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
 import type { RdbCollection, RdbGroup, RdbStream } from '../../rdb/value.ts';
-import type { Random } from '../../runtime/ports.ts';
 import type { ElementKind } from '../../storage/element-keys.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
+import { type Call, wallMsOf } from '../command.ts';
+import { listPaced, mapPaced } from '../pacing.ts';
 import { groupsOf } from '../stream/consumer-group.ts';
 import { Stream } from '../stream/stream.ts';
 import {
@@ -21,7 +22,7 @@ import {
   pendingValue,
 } from '../stream/stream-elements.ts';
 
-export function contentsOf(elements: KeyElements): RdbCollection {
+export function contentsOf(call: Call, elements: KeyElements): RdbCollection {
   const pairs = ({ name, value }: Element): [string, string] => [name, value];
   switch (elements.kind) {
     case 'hash':
@@ -29,25 +30,25 @@ export function contentsOf(elements: KeyElements): RdbCollection {
     case 'set':
       return { type: 'set', members: [...elements].map(({ name }) => name) };
     case 'list': {
-      const items = [...elements.ranked('name').range()].map(({ value }) => value);
+      const items = mapPaced(call, elements.ranked('name').range(), ({ value }) => value);
       return { type: 'list', items };
     }
     case 'sortedSet': {
-      const members = [...elements.ranked('value').range()];
+      const members = elements.ranked('value').range();
       return {
         type: 'sortedSet',
-        members: members.map(({ name, value }) => [name, scoreOfValue(value)]),
+        members: mapPaced(call, members, ({ name, value }) => [name, scoreOfValue(value)]),
       };
     }
     case 'stream':
-      return { type: 'stream', ...streamContents(new Stream(elements)) };
+      return { type: 'stream', ...streamContents(call, new Stream(elements)) };
   }
 }
 
-function streamContents(stream: Stream): RdbStream {
+function streamContents(call: Call, stream: Stream): RdbStream {
   const { extent } = stream;
   return {
-    entries: [...stream.range()],
+    entries: listPaced(call, stream.range()),
     lastId: extent.lastId,
     maxDeletedId: extent.maxDeletedId,
     entriesAdded: extent.entriesAdded,
@@ -66,7 +67,8 @@ export interface Contents {
   readonly elements: readonly (readonly [name: string, value: string])[];
 }
 
-export function elementsFor(value: RdbCollection, nowMs: number, random: Random): Contents {
+export function elementsFor(call: Call, value: RdbCollection): Contents {
+  const mark = (): number => call.ports.system.random.u48();
   const kind = value.type;
   switch (value.type) {
     case 'hash':
@@ -74,23 +76,27 @@ export function elementsFor(value: RdbCollection, nowMs: number, random: Random)
     case 'set':
       return { kind, elements: value.members.map((member) => [member, '']) };
     case 'list':
-      return { kind, elements: itemsFrom(value.items, nowMs, () => random.u48()) };
+      return { kind, elements: listPaced(call, itemsFrom(value.items, wallMsOf(call), mark)) };
     case 'sortedSet':
       return {
         kind,
-        elements: value.members.map(([member, score]) => [member, valueOfScore(score)]),
+        elements: mapPaced(call, value.members, ([member, score]) => [member, valueOfScore(score)]),
       };
     case 'stream':
-      return { kind, elements: streamElements(value) };
+      return { kind, elements: streamElements(call, value) };
   }
 }
 
-function streamElements(stream: RdbStream): Contents['elements'] {
+function streamElements(call: Call, stream: RdbStream): Contents['elements'] {
   const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
   const removed = entriesAdded - entries.length;
   return [
     [factsName, factsValue({ lastId, maxDeletedId, removed })],
-    ...entries.map(({ id, fields }) => [entryName(id), entryValue(id, fields)] as const),
+    ...mapPaced(
+      call,
+      entries,
+      ({ id, fields }) => [entryName(id), entryValue(id, fields)] as const,
+    ),
     ...groups.flatMap(groupElements),
   ];
 }

@@ -37,7 +37,8 @@ const dump: Handler = (call, args) => {
   return after(lookUpAny(call, key), (shown) => {
     if (shown === undefined) return null;
     const elements = call.unit && anyElementsOf(call, key);
-    return dumped(elements ? contentsOf(elements) : { type: 'string', bytes: shown.bytes });
+    if (elements === undefined) return dumped({ type: 'string', bytes: shown.bytes });
+    return dumped(contentsOf(call, elements), call.ports.goesOn);
   });
 };
 
@@ -78,7 +79,8 @@ const restore: Handler = (call, args) => {
     const expireAtMs = expiryOf(call, argument(args, 2), isAbsolute);
     const payload = argument(args, 3);
     const isLong = payload.length > quickBytes && mayFill(call.ports, payload.length);
-    const value = isLong && call.unit ? readAhead(call, call.unit, key, payload) : valueIn(payload);
+    const value =
+      isLong && call.unit ? readAhead(call, call.unit, key, payload) : valueIn(call, payload);
     if (expireAtMs !== 0 && expireAtMs <= wallMsOf(call)) {
       return after(update(call, key, { kind: 'delete' }), () => ok);
     }
@@ -95,10 +97,10 @@ function expiryOf(call: Call, text: Buffer, isAbsolute: boolean): number {
   return expiryInstantOrPast({ form, text }, wallMsOf(call), 'restore');
 }
 
-function valueIn(payload: Buffer): RdbValue {
+function valueIn({ ports }: Call, payload: Buffer): RdbValue {
   if (!isDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
-    return restored(payload);
+    return restored(payload, ports.goesOn);
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(badData);
@@ -110,13 +112,12 @@ const quickBytes = 64 * 1024;
 
 /** What a long dump holds; elements have been stored ahead. */
 function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbString | Fill {
-  const { session, ports } = call;
-  const target = { db: session.db, key: own(key) };
+  const target = { db: call.session.db, key: own(key) };
   return unit.once(
     async () => {
-      const value = valueIn(payload);
+      const value = valueIn(call, payload);
       if (value.type === 'string') return { ...value, bytes: own(value.bytes) };
-      const { kind, elements } = elementsFor(value, wallMsOf(call), ports.system.random);
+      const { kind, elements } = elementsFor(call, value);
       void unit.coordinator.update(target.db, target.key, { kind: 'delete' });
       return fillAhead(call, target, unit.elements(target.db, target.key, kind), elements);
     },
@@ -148,7 +149,7 @@ function write(
 
 function restoreElements(call: Call, key: Buffer, value: RdbCollection | Fill): Later<number> {
   if ('dot' in value) return replaceByFill(call, key, value, restoreEvent);
-  const { kind, elements } = elementsFor(value, wallMsOf(call), call.ports.system.random);
+  const { kind, elements } = elementsFor(call, value);
   return replaceElements(call, key, kind, elements, restoreEvent);
 }
 

@@ -28,6 +28,7 @@ import {
 import { wrongArgumentCount } from '../errors.ts';
 import { firstArgument } from '../key-positions.ts';
 import { hashEvent } from '../notifier.ts';
+import { mapPaced } from '../pacing.ts';
 import { checkPick, pick, pickRepeating } from '../picks.ts';
 
 /** Up to so many fields HSCAN answers all: the default of Redis' `hash-max-listpack-entries`. */
@@ -70,7 +71,7 @@ function fieldReply({ name, value }: Element): readonly [Bulk, Bulk] {
   return [new Bulk(name), new Bulk(value)];
 }
 
-const hgetall: OnElements = (fields) => new MapReply([...fields].map(fieldReply));
+const hgetall: OnElements = (fields, call) => new MapReply(mapPaced(call, fields, fieldReply));
 
 const hdel: OnElements = (fields, call, args) => {
   let deleted = 0;

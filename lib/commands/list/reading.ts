@@ -4,6 +4,7 @@ import type { Element } from '../../collections/ordering.ts';
 import { Bulk } from '../../protocol/reply.ts';
 import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
 import { bulkOf, type OnElements } from '../elements.ts';
+import { mapPaced, slicePaced } from '../pacing.ts';
 
 const rankMax = Number.MAX_SAFE_INTEGER;
 
@@ -18,10 +19,10 @@ export function ranksOf(
   return from < to ? { from, to } : { from: 0, to: 0 };
 }
 
-export const lrange: OnElements = (items, _, args) => {
+export const lrange: OnElements = (items, call, args) => {
   const { from, to } = ranksOf(args, items.size);
-  const shown = items.ranked('name').slice(from, to);
-  return shown.map(({ value }) => new Bulk(value));
+  const shown = slicePaced(call, items.ranked('name'), [from, to]);
+  return mapPaced(call, shown, ({ value }) => new Bulk(value));
 };
 
 /** The item of an index, which counts from the end if it is negative. */

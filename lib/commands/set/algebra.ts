@@ -8,6 +8,7 @@ import { bulksOfNames, elementsToRead, storeElements, together } from '../elemen
 import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
 import { everyArgument } from '../key-positions.ts';
 import { setEvent } from '../notifier.ts';
+import { mapPaced } from '../pacing.ts';
 import { inOrder } from './members.ts';
 
 type Operation = (sets: readonly Members[]) => Iterable<Element>;
@@ -63,17 +64,17 @@ function answers(operation: Operation): Handler {
 const sunion = answers(union);
 
 function stores(operation: Operation, event: string): Handler {
-  const make = (sets: readonly Members[]): Made => {
-    const elements = Array.from(operation(sets), ({ name }) => [name, ''] as const);
+  const make = (call: Call, sets: readonly Members[]): Made => {
+    const elements = mapPaced(call, operation(sets), ({ name }) => [name, ''] as const);
     return { kind: 'set', elements, event: setEvent(event) };
   };
   return together(
     keysOf,
     (call, args) => {
-      const made = make(setsOf(call, args.slice(2)));
+      const made = make(call, setsOf(call, args.slice(2)));
       return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
     },
-    storesGathered(keysOf, (call, args) => gathered(call, args.slice(2)).then(make)),
+    storesGathered(keysOf, async (call, args) => make(call, await gathered(call, args.slice(2)))),
   );
 }
 

@@ -13,9 +13,10 @@ import { elementsIn, lookUpAny } from '../access.ts';
 import { argument, clampedInteger, double, firstKey, Options } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { targetKeys } from '../command-index.ts';
-import { anyElementsOf, countLook, storeElements } from '../elements.ts';
+import { anyElementsOf, bulkOf, countLook, storeElements } from '../elements.ts';
 import { firstArgument } from '../key-positions.ts';
 import { listEvent } from '../notifier.ts';
+import { listPaced, mapPaced, sortedPaced } from '../pacing.ts';
 import { isCluster } from '../ports.ts';
 import { membersOf } from '../set/members.ts';
 import { onlyAsUnit } from '../together.ts';
@@ -69,15 +70,15 @@ function refuseInCluster({ ports }: Call, option: string): void {
 }
 
 /** What is sorted, in the order in which it lies. */
-function itemsOf(elements: KeyElements | undefined): readonly string[] {
+function itemsOf(call: Call, elements: KeyElements | undefined): readonly string[] {
   const nameOf = ({ name }: Element): string => name;
   switch (elements?.kind) {
     case 'list':
-      return [...elements.ranked('name').range()].map(({ value }) => value);
+      return mapPaced(call, elements.ranked('name').range(), ({ value }) => value);
     case 'set':
       return membersOf(elements).map(nameOf);
     case 'sortedSet':
-      return [...elements.ranked('value').range()].map(nameOf);
+      return mapPaced(call, elements.ranked('value').range(), nameOf);
     case undefined:
       return [];
     default:
@@ -92,7 +93,7 @@ function sortBy(mayStore: boolean): Handler {
       const elements = anyElementsOf(call, argument(args, 1));
       if (shown !== undefined && elements === undefined) throw new RedisError(wrongType);
       const rows = outputOf(call, request, limited(request, ordered(call, request, elements)));
-      if (request.storeAt === undefined) return rows;
+      if (request.storeAt === undefined) return mapPaced(call, rows, bulkOf);
       return store(call, request.storeAt, rows);
     });
   };
@@ -103,24 +104,25 @@ function ordered(
   request: Request,
   elements: KeyElements | undefined,
 ): readonly string[] {
-  const items = itemsOf(elements);
+  const items = itemsOf(call, elements);
   const { by, isDescending, isAlphabetic } = request;
   if (by === 'none') {
     // Sets have no order of their own, and scripts and stored lists need one.
     const needsOrder = request.storeAt !== undefined || call.session.source === 'lua';
-    if (elements?.kind === 'set' && needsOrder) return directed(items.toSorted(compare), request);
+    if (elements?.kind === 'set' && needsOrder)
+      return directed(sortedPaced(call, items, compare), request);
     return elements?.kind === 'set' ? items : directed(items, request);
   }
   if (by !== undefined) need(call, [by], items);
-  const weighed = items.map((item) => {
+  const weighed = mapPaced(call, items, (item) => {
     const weight = by === undefined ? item : valueAt(call, by, item);
     return { item, weight, score: isAlphabetic ? 0 : scoreOf(weight) };
   });
   const order = isAlphabetic
     ? (a: Weighed, b: Weighed) => compareWeights(a.weight, b.weight)
     : (a: Weighed, b: Weighed) => compare(a.score, b.score) || compare(a.item, b.item);
-  weighed.sort((a, b) => (isDescending ? order(b, a) : order(a, b)));
-  return weighed.map(({ item }) => item);
+  const sorted = sortedPaced(call, weighed, (a, b) => (isDescending ? order(b, a) : order(a, b)));
+  return sorted.map(({ item }) => item);
 }
 
 interface Weighed {
@@ -158,14 +160,11 @@ function outputOf(
   call: Call,
   { gets }: Request,
   items: readonly string[],
-): readonly (Buffer | null)[] {
-  if (gets.length === 0) return items.map(fromMapKey);
+): readonly (string | undefined)[] {
+  if (gets.length === 0) return items;
   need(call, gets, items);
   return items.flatMap((item) =>
-    gets.map((pattern) => {
-      const value = pattern.text === '#' ? item : valueAt(call, pattern, item);
-      return value === undefined ? null : fromMapKey(value);
-    }),
+    gets.map((pattern) => (pattern.text === '#' ? item : valueAt(call, pattern, item))),
   );
 }
 
@@ -195,10 +194,13 @@ function valueAt(call: Call, pattern: Pattern, element: string): string | undefi
   return elementsIn(shown) !== undefined ? undefined : mapKey(shown.bytes);
 }
 
-function store(call: Call, key: Buffer, rows: readonly (Buffer | null)[]): Later<Reply> {
+function store(call: Call, key: Buffer, rows: readonly (string | undefined)[]): Later<Reply> {
   const { random } = call.ports.system;
-  const values = rows.map((row) => (row === null ? '' : mapKey(row)));
-  const items = itemsFrom(values, wallMsOf(call), () => random.u48());
+  const values = rows.map((row) => row ?? '');
+  const items = listPaced(
+    call,
+    itemsFrom(values, wallMsOf(call), () => random.u48()),
+  );
   return storeElements(call, key, 'list', items, listEvent('sortstore'));
 }
 

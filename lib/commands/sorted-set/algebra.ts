@@ -14,6 +14,7 @@ import { countedKeys } from '../command-index.ts';
 import { elementsToRead, storeElements, together } from '../elements.ts';
 import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
+import { mapPaced, sortedPaced } from '../pacing.ts';
 import { type Member, membersReply } from './replies.ts';
 
 interface Source {
@@ -142,6 +143,7 @@ interface Combination {
 
 /** `numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]` */
 function combine(
+  call: Call,
   sources: readonly Members[],
   args: readonly Buffer[],
   countAt: number,
@@ -164,7 +166,7 @@ function combine(
   }
   const weighed = sources.map((members, at) => ({ members, weight: weights[at] ?? 1 }));
   const operation: Operation = operations[name];
-  const found = Array.from(operation(weighed, aggregate as Aggregate), ([member, score]) => ({
+  const found = mapPaced(call, operation(weighed, aggregate as Aggregate), ([member, score]) => ({
     name: member,
     value: valueOfScore(score),
     score,
@@ -178,18 +180,21 @@ function byScore(a: Member, b: Member): number {
 }
 
 export function combined(name: OperationName): Handler {
-  const answer = (sources: readonly Members[], args: readonly Buffer[]): Reply => {
-    const { found, withScores } = combine(sources, args, 1, name);
-    const sorted = found.toSorted(byScore);
-    if (!withScores) return membersReply(sorted, false);
+  const answer = (call: Call, sources: readonly Members[], args: readonly Buffer[]): Reply => {
+    const { found, withScores } = combine(call, sources, args, 1, name);
+    const sorted = sortedPaced(call, found, byScore);
+    if (!withScores) return membersReply(call, sorted, false);
     return new PairsReply(
-      sorted.map(({ name: member, score }) => [new Bulk(member), new DoubleReply(score)]),
+      mapPaced(call, sorted, ({ name: member, score }) => [
+        new Bulk(member),
+        new DoubleReply(score),
+      ]),
     );
   };
   return together(
     (args) => countedKeys(args, 1),
-    (call, args) => answer(sourcesOf(call, args, 1), args),
-    async (call, args) => answer(await gathered(call, args, 1), args),
+    (call, args) => answer(call, sourcesOf(call, args, 1), args),
+    async (call, args) => answer(call, await gathered(call, args, 1), args),
   );
 }
 
@@ -200,18 +205,18 @@ export function combinedStore(name: OperationName): Handler {
     argument(args, 1),
     ...countedKeys(args, 2),
   ];
-  const make = (sources: readonly Members[], args: readonly Buffer[]): Made => {
-    const { found } = combine(sources, args, 2, name);
-    const elements = found.map((member) => [member.name, member.value] as const);
+  const make = (call: Call, sources: readonly Members[], args: readonly Buffer[]): Made => {
+    const { found } = combine(call, sources, args, 2, name);
+    const elements = mapPaced(call, found, (member) => [member.name, member.value] as const);
     return { kind: 'sortedSet', elements, event: sortedSetEvent(`z${name}store`) };
   };
   return together(
     keysOf,
     (call, args) => {
-      const made = make(sourcesOf(call, args, 2), args);
+      const made = make(call, sourcesOf(call, args, 2), args);
       return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
     },
-    storesGathered(keysOf, async (call, args) => make(await gathered(call, args, 2), args)),
+    storesGathered(keysOf, async (call, args) => make(call, await gathered(call, args, 2), args)),
   );
 }
 

@@ -42,7 +42,7 @@ export const zrandmember: OnElements = (members, call, args) => {
   if (args.length === 2) return bulkOf(pickRepeating(picking, 1)[0]?.name);
   const isAll = clampedInteger(argument(args, 2)) >= members.size;
   const picked = isAll ? members.ranked('value').range(0, members.size, true) : pick(picking);
-  return membersReply(picked, args.length > 3);
+  return membersReply(call, picked, args.length > 3);
 };
 
 export const zscan: Handler = scans(

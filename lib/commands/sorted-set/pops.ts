@@ -65,6 +65,6 @@ export function zpop(end: PopEnd): Handler {
     const notPositive = 'ERR value is out of range, must be positive';
     const count = given && integerWithin(given, 0, Number.MAX_SAFE_INTEGER, notPositive);
     const popped = popFrom(call, argument(args, 1), end, count ?? 1);
-    return count === undefined ? popped.flatMap(memberWithScore) : membersReply(popped, true);
+    return count === undefined ? popped.flatMap(memberWithScore) : membersReply(call, popped, true);
   });
 }

@@ -3,7 +3,7 @@ import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../collections/ordering.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
 import { argument, clampedInteger, firstTwoKeys, Options } from '../arguments.ts';
-import type { Handler } from '../command.ts';
+import type { Call, Handler } from '../command.ts';
 import {
   changed,
   elementsToChange,
@@ -13,6 +13,7 @@ import {
   together,
 } from '../elements.ts';
 import { sortedSetEvent } from '../notifier.ts';
+import { mapPaced, slicePaced } from '../pacing.ts';
 import { type Range, type RangeKind, rangeKinds } from './bounds.ts';
 import { takeOut } from './pops.ts';
 import { membersReply } from './replies.ts';
@@ -63,29 +64,33 @@ const limitOfRanks =
   'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
 const scoresOfNames = 'ERR syntax error, WITHSCORES not supported in combination with BYLEX';
 
-function membersIn(members: KeyElements, query: Query): readonly Element[] {
+function membersIn(call: Call, members: KeyElements, query: Query): readonly Element[] {
   const { range, isReverse, offset, count } = query;
   const ranked = members.ranked('value');
   const [from, to] = range(ranked);
   if (offset < 0) return [];
   const left = count < 0 ? Number.POSITIVE_INFINITY : count;
   return isReverse
-    ? ranked.slice(Math.max(from, to - offset - left), to - offset, true)
-    : ranked.slice(from + offset, Math.min(to, from + offset + left));
+    ? slicePaced(call, ranked, [Math.max(from, to - offset - left), to - offset], true)
+    : slicePaced(call, ranked, [from + offset, Math.min(to, from + offset + left)]);
 }
 
 export function zrange(form: Form = {}): Handler {
   return onFirstKey((call, args) => {
     const query = readQuery(args, 2, form);
     const members = elementsToRead(call, argument(args, 1), 'sortedSet');
-    return membersReply(membersIn(members, query), query.withScores);
+    return membersReply(call, membersIn(call, members, query), query.withScores);
   });
 }
 
 export const zrangestore: Handler = together(firstTwoKeys, (call, args) => {
   const query = readQuery(args, 3, {}, false);
   const members = elementsToRead(call, argument(args, 2), 'sortedSet');
-  const found = Array.from(membersIn(members, query), ({ name, value }) => [name, value] as const);
+  const found = mapPaced(
+    call,
+    membersIn(call, members, query),
+    ({ name, value }) => [name, value] as const,
+  );
   const event = sortedSetEvent('zrangestore');
   return storeElements(call, argument(args, 1), 'sortedSet', found, event);
 });

@@ -2,6 +2,8 @@
 import type { Element } from '../../collections/ordering.ts';
 import { scoreOfValue } from '../../collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../protocol/reply.ts';
+import type { Call } from '../command.ts';
+import { mapPaced } from '../pacing.ts';
 
 /** A member; its value is its score. */
 export type Member = Pick<Element, 'name' | 'value'>;
@@ -14,8 +16,8 @@ export function memberWithScore({ name, value }: Member): readonly [Reply, Reply
   return [new Bulk(name), scoreReply(value)];
 }
 
-export function membersReply(members: Iterable<Member>, withScores: boolean): Reply {
+export function membersReply(call: Call, members: Iterable<Member>, withScores: boolean): Reply {
   return withScores
-    ? new PairsReply(Array.from(members, memberWithScore))
-    : Array.from(members, ({ name }) => new Bulk(name));
+    ? new PairsReply(mapPaced(call, members, memberWithScore))
+    : mapPaced(call, members, ({ name }) => new Bulk(name));
 }
