@@ -46,6 +46,7 @@ export interface UnitChanges {
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
+  areOwnersThere(place: Place): boolean;
   /** `remove` does nothing but take these out for the client. */
   taking(taken: Taken, remove: () => void): void;
 }
@@ -288,11 +289,31 @@ export class KeyElements {
     if (this.size > 0) this.#changes.endKey(this.#key.db, this.#key.key);
   }
 
-  /** Deletes all but these. The others go with one write, and the key keeps its expiry. */
-  keepOnly(kept: readonly Element[]): void {
+  /**
+   * Deletes these, which are there. Where `spare` more go than stay, those that stay are written
+   * anew and all others go with one write. Not in a split: what the other side has removed of them
+   * would be back.
+   */
+  deleteAll(removed: readonly Pick<Element, 'name'>[], spare: number): void {
+    const keptCount = this.size - removed.length;
+    const areMost = removed.length > keptCount + spare;
+    if (keptCount === 0 && removed.length > 1) this.clear();
+    else if (areMost && this.#changes.areOwnersThere(this.#head.place)) this.#keepOthers(removed);
+    else for (const { name } of removed) this.delete(name);
+  }
+
+  /** The key keeps its expiry. */
+  #keepOthers(removed: readonly Pick<Element, 'name'>[]): void {
+    const gone = new Set<string>();
+    for (const { name } of removed) {
+      this.#changes.goesOn();
+      gone.add(name);
+    }
+    const kept: Element[] = [];
+    for (const element of this) if (!gone.has(element.name)) kept.push(element);
     const { expireAtMs, isNew } = this;
     this.clear();
-    if (kept.length > 0) this.#begin(expireAtMs);
+    this.#begin(expireAtMs);
     for (const { name, value } of kept) this.set(name, value);
     this.#isNew = isNew;
   }
@@ -315,7 +336,13 @@ export class KeyElements {
     return elements.size < pacedMin ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
-  *#paced(elements: Elements): IterableIterator<Element> {
+  /** As `Ranked.range`, for a loop that may be long. */
+  range(order: Order, from: number, to: number, reverse = false): IterableIterator<Element> {
+    const elements = this.ranked(order).range(from, to, reverse);
+    return to - from < pacedMin ? elements : this.#paced(elements);
+  }
+
+  *#paced(elements: Iterable<Element>): IterableIterator<Element> {
     for (const element of elements) {
       this.#changes.goesOn();
       yield element;

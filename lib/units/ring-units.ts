@@ -157,6 +157,7 @@ export class RingUnits implements Units {
       locator,
       limits: settings().limits,
       goesOn: () => succession.goesOn(),
+      areOwnersThere: this.#areOwnersThere,
       mayLoad: ({ slot }: Place) => ring.isOwner(slot),
       together: <A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> => {
         const answer = new Deferred<A>();
@@ -270,6 +271,9 @@ export class RingUnits implements Units {
     fail(new RedisError(this.#owns(known) ? apart : ceased));
     return false;
   }
+
+  readonly #areOwnersThere = ({ slot }: Place): boolean =>
+    !this.#parts.ring.ownersOf(slot).some((owner) => this.#parts.ring.isDown(owner));
 
   #owns(places: readonly Place[]): boolean {
     return places.every(({ slot }) => this.#parts.ring.isOwner(slot));

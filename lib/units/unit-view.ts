@@ -56,6 +56,8 @@ export interface Ground {
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
   /** Called with each step and each change of a unit, because many may take long. */
   readonly goesOn?: (() => void) | undefined;
+  /** Whether all owners of a key can be reached; left out: there is no other. */
+  readonly areOwnersThere?: ((place: Place) => boolean) | undefined;
 }
 
 /** Keys that a void run may ask for, or as many as it is known to need. */
@@ -360,6 +362,10 @@ export class UnitView implements Coordinator, UnitChanges {
 
   goesOn(): void {
     this.#ground.goesOn?.();
+  }
+
+  areOwnersThere(place: Place): boolean {
+    return this.#ground.areOwnersThere?.(place) ?? true;
   }
 
   #draftOf(place: Place): Draft {

@@ -39,6 +39,31 @@ describe('a result of very many elements', () => {
   });
 });
 
+describe('a removal of most elements', () => {
+  it('leaves the others, and the expiry of their key', async () => {
+    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const members = names(51_000).map((name, score) => [name, score] as const);
+    await ring.run(0, 'RESTORE', 'top', 1e9, dumped({ type: 'sortedSet', members }));
+    expect(await ring.run(1, 'ZREMRANGEBYRANK', 'top', 0, -3)).to.equal(50_998);
+    expect(await ring.run(2, 'ZRANGE', 'top', 0, -1)).to.deep.equal(['m50998', 'm50999']);
+    expect(await ring.run(2, 'TTL', 'top')).to.be.above(0);
+  });
+
+  it('brings nothing back that the other side of a split has removed', async () => {
+    const ring = await new SimRing(10, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+    await ring.run(0, 'RPUSH', 'log', ...names(1100));
+    await ring.time.advance(500);
+    const links = [0, 1].flatMap((node) => [[node, 2] as const, [2, node] as const]);
+    for (const [from, to] of links) ring.cut(from, to);
+    await ring.time.advance(3000);
+    expect(await ring.run(2, 'LREM', 'log', 1, 'm1099')).to.equal(1);
+    expect(await ring.run(0, 'LTRIM', 'log', -3, -1)).to.equal('+OK');
+    for (const [from, to] of links) ring.mend(from, to);
+    await ring.time.advance(10_000);
+    expect(await ring.run(1, 'LRANGE', 'log', 0, -1)).to.deep.equal(['m1097', 'm1098']);
+  });
+});
+
 describe('signs of life', () => {
   const { goesOn } = Coordination.prototype;
   afterEach(() => {

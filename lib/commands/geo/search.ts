@@ -6,13 +6,14 @@ import { fromMapKey } from '../../base/bytes.ts';
 import { fixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import { DecimalReply, type Reply } from '../../protocol/reply.ts';
+import { DecimalReply, longMin, type Reply } from '../../protocol/reply.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
 import { argument, firstTwoKeys } from '../arguments.ts';
 import type { Call, Handler, KeyWord } from '../command.ts';
 import { targetKeys } from '../command-index.ts';
 import { elementsToRead, onFirstKey, storeElements, together } from '../elements.ts';
 import { sortedSetEvent } from '../notifier.ts';
+import { mapPaced, sortedPaced } from '../pacing.ts';
 import { type Position, positionOfScore, scoresIn } from './cells.ts';
 import { readPosition } from './measures.ts';
 import {
@@ -35,7 +36,12 @@ interface Found {
 }
 
 /** `enough`: how many end the search; 0: it goes on to the end. */
-function membersWithin(members: KeyElements, shape: Shape, enough: number): Found[] {
+function membersWithin(
+  { ports }: Call,
+  members: KeyElements,
+  shape: Shape,
+  enough: number,
+): Found[] {
   const ranked = members.ranked('value');
   const rankOf = (score: number): number =>
     ranked.rankOf({ name: '', value: valueOfScore(score), hash: 0 });
@@ -47,6 +53,7 @@ function membersWithin(members: KeyElements, shape: Shape, enough: number): Foun
     if (searched.has(from)) continue;
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
+      if (members.size >= longMin) ports.goesOn();
       const score = scoreOfValue(value);
       const distance = distanceWithin(shape, positionOfScore(score));
       if (distance === undefined) continue;
@@ -58,12 +65,19 @@ function membersWithin(members: KeyElements, shape: Shape, enough: number): Foun
 }
 
 /** In the order that was asked for; of COUNT without ANY the nearest ones. */
-function resultsOf(members: KeyElements, shape: Shape, request: Request): readonly Found[] {
+function resultsOf(
+  call: Call,
+  members: KeyElements,
+  shape: Shape,
+  request: Request,
+): readonly Found[] {
   const { count, isAny, order = count > 0 && !isAny ? 'asc' : undefined } = request;
-  const found = membersWithin(members, shape, isAny ? count : 0);
-  if (order === 'asc') found.sort((a, b) => a.distance - b.distance);
-  if (order === 'desc') found.sort((a, b) => b.distance - a.distance);
-  return count > 0 ? found.slice(0, count) : found;
+  const found = membersWithin(call, members, shape, isAny ? count : 0);
+  const sign = order === 'asc' ? 1 : -1;
+  const sorted = order
+    ? sortedPaced(call, found, (a, b) => sign * (a.distance - b.distance))
+    : found;
+  return count > 0 ? sorted.slice(0, count) : sorted;
 }
 
 export function positionReply({ longitude, latitude }: Position): Reply {
@@ -96,9 +110,9 @@ function finish(
     throw new RedisError('ERR the ANY argument requires COUNT argument');
   }
   const isThere = members.size > 0 && centre !== undefined && extent !== undefined;
-  const found = isThere ? resultsOf(members, { centre, ...extent }, request) : [];
-  if (target === undefined) return found.map((member) => memberReply(member, request));
-  const elements = found.map(({ name, score, distance }) => {
+  const found = isThere ? resultsOf(call, members, { centre, ...extent }, request) : [];
+  if (target === undefined) return mapPaced(call, found, (member) => memberReply(member, request));
+  const elements = mapPaced(call, found, ({ name, score, distance }) => {
     return [name, valueOfScore(storesDistances ? distance / unit : score)] as const;
   });
   return storeElements(call, target, 'sortedSet', elements, sortedSetEvent(event));

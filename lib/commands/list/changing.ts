@@ -9,6 +9,7 @@ import { argument, clampedInteger, isWord } from '../arguments.ts';
 import { type Call, wallMsOf } from '../command.ts';
 import { changed, type OnElements } from '../elements.ts';
 import { listEvent } from '../notifier.ts';
+import { slicePaced } from '../pacing.ts';
 import { remove } from './items.ts';
 import { itemAt, ranksOf } from './reading.ts';
 
@@ -76,7 +77,7 @@ export const ltrim: OnElements = (items, call, args) => {
   if (size === 0) return ok;
   const { from, to } = ranksOf(args, size);
   const ranked = items.ranked('name');
-  remove(items, [...ranked.slice(0, from), ...ranked.slice(to, size)]);
+  remove(items, [...slicePaced(call, ranked, [0, from]), ...slicePaced(call, ranked, [to, size])]);
   changed(call, argument(args, 1), listEvent('ltrim'), items);
   return ok;
 };

@@ -60,18 +60,11 @@ export function pop(
   return popped.map(({ value }) => value);
 }
 
-/**
- * Beyond so many more items that go than stay, those that stay are written anew, and all others go
- * with one write.
- */
+/** See `KeyElements.deleteAll`. */
 const spareWrites = 1000;
 
 export function remove(items: KeyElements, removed: readonly Element[]): void {
-  const kept = items.size - removed.length;
-  if (removed.length > (kept === 0 ? 1 : kept + spareWrites)) {
-    const gone = new Set(removed.map(({ name }) => name));
-    items.keepOnly([...items.ranked('name').range()].filter(({ name }) => !gone.has(name)));
-  } else for (const { name } of removed) items.delete(name);
+  items.deleteAll(removed, spareWrites);
 }
 
 /** Takes an item from one list and pushes it to another, or to the same one. */

@@ -10,6 +10,7 @@ import { countedKeys } from '../command-index.ts';
 import { changed, elementsToChange, onFirstKey } from '../elements.ts';
 import { aloneOfCounted, popsFromFirst } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
+import { slicePaced } from '../pacing.ts';
 import { type PopRequest, popRequest } from '../pop-request.ts';
 import type { Span } from './bounds.ts';
 import { membersReply, memberWithScore } from './replies.ts';
@@ -18,16 +19,19 @@ import { membersReply, memberWithScore } from './replies.ts';
 export const popEnds = ['min', 'max'] as const;
 export type PopEnd = (typeof popEnds)[number];
 
-/** Takes out the members from one rank up to another; all of them with one write. */
-export function takeOut(members: KeyElements, [from, to]: Span): readonly Element[] {
-  const taken = members.ranked('value').slice(from, to);
+/** See `KeyElements.deleteAll`: a record for each takes seconds from there on. */
+const spareWrites = 50_000;
+
+/** Takes out the members from one rank up to another. */
+export function takeOut(call: Call, members: KeyElements, span: Span): readonly Element[] {
+  const taken = slicePaced(call, members.ranked('value'), span);
   remove(members, taken);
   return taken;
 }
 
 function remove(members: KeyElements, removed: readonly Element[]): void {
   if (removed.length === members.size) members.clear();
-  else for (const { name } of removed) members.delete(name);
+  else members.deleteAll(removed, spareWrites);
 }
 
 /** Takes out so many members, or all there are, from the end on. */

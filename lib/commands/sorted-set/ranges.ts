@@ -109,7 +109,7 @@ export function zremrange(by: RangeKind): Handler {
     const range = rangeKinds[by](argument(args, 2), argument(args, 3));
     const key = argument(args, 1);
     const members = elementsToChange(call, key, 'sortedSet');
-    const { length } = takeOut(members, range(members.ranked('value')));
+    const { length } = takeOut(call, members, range(members.ranked('value')));
     if (length > 0) changed(call, key, sortedSetEvent(`zremrangeby${by}`), members);
     return length;
   });

@@ -1,8 +1,8 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 import { RedisError } from '../../base/errors.ts';
-import { longMin, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
-import { type Call, type Command, drawn, wallMsOf } from '../command.ts';
+import { type Command, drawn, wallMsOf } from '../command.ts';
 import { wrongArgumentCount } from '../errors.ts';
 import { firstArgument } from '../key-positions.ts';
 import { type ChoosesId, readNewId } from './new-id.ts';
@@ -108,28 +108,18 @@ function readRange(startAt: number, endAt: number) {
   };
 }
 
-function rangeOf(
-  { ports }: Call,
-  stream: Stream,
-  { count, ...range }: RangeRequest,
-  reverse: boolean,
-): Reply {
+function rangeOf(stream: Stream, { count, ...range }: RangeRequest, reverse: boolean): Reply {
   if (!stream.isThere) return [];
   if (count === 0) return nullArray;
   const found: Reply[] = [];
   for (const entry of stream.range(range, reverse)) {
     if (found.push(entryReply(entry)) >= count) break;
-    if (found.length >= longMin) ports.goesOn();
   }
   return found;
 }
 
-const xrange = onStream(readRange(2, 3), (stream, range, { call }) =>
-  rangeOf(call, stream, range, false),
-);
-export const xrevrange = onStream(readRange(3, 2), (stream, range, { call }) =>
-  rangeOf(call, stream, range, true),
-);
+const xrange = onStream(readRange(2, 3), (stream, range) => rangeOf(stream, range, false));
+export const xrevrange = onStream(readRange(3, 2), (stream, range) => rangeOf(stream, range, true));
 
 interface NewFacts {
   readonly lastId: StreamId;

@@ -11,6 +11,7 @@ import { blocking } from '../blocking.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { together } from '../elements.ts';
 import { noteWrite } from '../key-notes.ts';
+import { mapPaced } from '../pacing.ts';
 import { type ConsumerGroup, neededGroup } from './consumer-group.ts';
 import { deliverAgain, deliverNew, entriesBehind } from './delivery.ts';
 import { xrevrange } from './entries.ts';
@@ -140,7 +141,7 @@ function entriesOf(call: Call, source: Source, reading: Reading): Reply | undefi
     if (after !== undefined) return deliverAgain(asking, after, countMax);
     found = deliverNew(asking, countMax, reader.isSettled);
   }
-  return found.length === 0 ? undefined : found.map(entryReply);
+  return found.length === 0 ? undefined : mapPaced(call, found, entryReply);
 }
 
 function isText(argument: Buffer, character: string): boolean {

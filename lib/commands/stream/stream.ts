@@ -27,8 +27,8 @@ export interface Entry {
   readonly fields: readonly Buffer[];
 }
 
-/** From so many on it may be faster to write anew what stays. */
-const manyEntries = 1000;
+/** See `KeyElements.deleteAll`. */
+const spareWrites = 1000;
 
 const everything: IdRange = { from: lowestId, to: highestId };
 
@@ -111,7 +111,7 @@ export class Stream {
   /** The ids of the first entries. */
   first(count: number): readonly StreamId[] {
     const at = this.#rankOf(entries);
-    const found = this.elements.ranked('name').range(at, at + count);
+    const found = this.elements.range('name', at, at + count);
     return Array.from(found, ({ name }) => restOf(name, entries));
   }
 
@@ -130,23 +130,15 @@ export class Stream {
       maxDeletedId: leaveGaps ? ids.reduce(highest, maxDeletedId) : maxDeletedId,
       removed: removed + ids.length,
     };
-    this.#delete(new Set(ids.map(entryName)));
-  }
-
-  #delete(names: ReadonlySet<string>): void {
-    const othersCount = this.elements.size - names.size;
-    if (names.size < manyEntries || names.size < othersCount) {
-      for (const name of names) this.elements.delete(name);
-    } else {
-      this.elements.keepOnly([...this.elements].filter(({ name }) => !names.has(name)));
-    }
+    const named = ids.map((id) => ({ name: entryName(id) }));
+    this.elements.deleteAll(named, spareWrites);
   }
 
   /** The elements whose names or values begin with the prefix, in the order of those. */
   *beginning(order: Order, prefix: Prefix, from = ''): Generator<Element> {
     const first = this.#rankOf(prefix + from, order);
     const end = this.#rankOf(behind(prefix), order);
-    yield* this.elements.ranked(order).range(first, end);
+    yield* this.elements.range(order, first, end);
   }
 
   /** The last element whose name begins with the prefix. */
@@ -165,10 +157,10 @@ export class Stream {
     return this.elements.ranked(order).rankOf(probe);
   }
 
-  #walk({ from, to }: IdRange, reverse = false): Generator<Element> {
+  #walk({ from, to }: IdRange, reverse = false): Iterable<Element> {
     const ranked = this.elements.ranked('name');
     // Right behind the name of the last one.
     const end = to === highestId ? ranked.size : this.#rankOf(`${entryName(to)}\0`);
-    return ranked.range(this.#rankOf(entryName(from)), end, reverse);
+    return this.elements.range('name', this.#rankOf(entryName(from)), end, reverse);
   }
 }
