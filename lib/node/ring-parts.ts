@@ -119,7 +119,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
       leastW(needed.config, needed.topology.identity.n) > 1,
   });
   late.succession = succession;
-  needed.replica.drafts.goesOn = () => succession.goesOn();
+  needed.replica.rows.goesOn = () => succession.goesOn();
   const lastMessages = new LastMessages({
     ...{ system, transport: needed.transport },
     others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),

@@ -32,8 +32,6 @@ export interface DraftsPorts {
 }
 
 export class Drafts {
-  /** Called with each record of several that are stored, because many may take long. */
-  goesOn: () => void = nothing;
   readonly #rows: Rows;
   readonly #changes: RowChanges;
   readonly #elements: ElementWatch;
@@ -134,7 +132,7 @@ export class Drafts {
     if (changed.length === 1) return this.#write(this.#rows, first, isAlone)?.answer(undefined);
     const batch = new RowBatch();
     for (const draft of changed) {
-      this.goesOn();
+      this.#rows.goesOn();
       this.#write(batch, draft, isAlone);
     }
     return this.#rows.writeAll(batch);
@@ -163,7 +161,7 @@ export class Drafts {
     const places = incoming.map(({ place }) => place);
     const stored = this.#rows.together(places, (find) => {
       const read = incoming.map(({ place, record }) => {
-        this.goesOn();
+        this.#rows.goesOn();
         const found = find(place);
         assert(found !== undefined, 'the rows of these keys are in memory');
         const draft = this.of(place, found, nowMs);

@@ -53,6 +53,9 @@ interface Unheld {
 /** W nodes cannot hold the unit until a node that has just been let in has come up. */
 export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
 
+/** From so many on, each is a sign of life. */
+const manyRecords = 1000;
+
 export class UnitCommits {
   readonly #parts: CommitParts;
   readonly #waits: RingWaits;
@@ -153,10 +156,10 @@ export class UnitCommits {
     const { loan, w, life } = terms;
     const { ring, replica } = this.#parts;
     const wanted = this.#wantedFor(first.place, w);
-    const records = changed.map(({ place, record }) => ({
-      head: writeHead(this.#parts, place),
-      record: encodeRecord(record),
-    }));
+    const records = changed.map(({ place, record }, at) => {
+      if (at >= manyRecords) this.#parts.succession.goesOn();
+      return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
+    });
     const owners = ring.ownersOf(first.place.slot);
     const areTogether = changed.every(({ place: { slot } }) =>
       isSameSet(ring.ownersOf(slot), owners),

@@ -62,10 +62,13 @@ export function encodeCommit(loan: number, records: Iterable<UnitRecord>): Buffe
   return writer.done();
 }
 
-/** The records are views of `body`. */
-export function decodeCommit(body: Buffer): {
+/** The records are views of `body`. `goesOn`: called with each. */
+export function decodeCommit(
+  body: Buffer,
+  goesOn?: () => void,
+): {
   readonly loan: number;
   readonly records: readonly ReplicateRequest[];
 } {
-  return { loan: decodeLoan(body), records: decodeReplicateAll(body.subarray(loanBytes)) };
+  return { loan: decodeLoan(body), records: decodeReplicateAll(body.subarray(loanBytes), goesOn) };
 }

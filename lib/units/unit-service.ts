@@ -23,6 +23,8 @@ type ServiceParts = AskingParts & Pick<Parts, 'replica' | 'succession' | 'underW
 /** How often the call of a waiting client is repeated if it is lost, as with a broken link. */
 const callsAgain = 3;
 const callAgainMs = 100;
+/** A longer commit may have so many records that it takes signs of life. */
+const longBytes = 100_000;
 
 export interface UnitServicePorts extends LoanPorts {
   /** The clients of this node that wait, and those of all nodes that wait for its keys. */
@@ -150,8 +152,9 @@ export class UnitService {
   }
 
   #store(from: PeerId, body: Buffer): Later<Buffer> {
-    const { ring, replica } = this.#parts;
-    const { loan, records } = decodeCommit(body);
+    const { ring, replica, succession } = this.#parts;
+    const goesOn = body.length < longBytes ? nothing : () => succession.goesOn();
+    const { loan, records } = decodeCommit(body, goesOn);
     for (const request of records) {
       refuseStale(request, ring.version);
       if (!ring.isOwner(request.place.slot)) {
@@ -159,10 +162,10 @@ export class UnitService {
       }
     }
     for (const { place, flushStamp } of records) replica.hearFlush(place.db, flushStamp);
-    const incoming = records.map(({ place, bytes }) => ({
-      place,
-      record: decodeRecord(bytes),
-    }));
+    const incoming = records.map(({ place, bytes }) => {
+      goesOn();
+      return { place, record: decodeRecord(bytes) };
+    });
     const isDecided = new Deferred<void>();
     if (loan !== 0) this.#lender.commits(from, loan, isDecided);
     const decided = (): void => isDecided.settle();

@@ -66,10 +66,12 @@ export const replicated = {
   refused: 2,
 } as const;
 
-export function decodeReplicateAll(body: Buffer): readonly ReplicateRequest[] {
+/** `goesOn`: called with each. */
+export function decodeReplicateAll(body: Buffer, goesOn?: () => void): readonly ReplicateRequest[] {
   const reader = new ByteReader('a replicateAll request', body);
   const requests: ReplicateRequest[] = [];
   while (!reader.isAtEnd) {
+    goesOn?.();
     const bytes = reader.varint();
     requests.push(readReplicate(reader, reader.at + bytes));
   }

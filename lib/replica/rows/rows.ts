@@ -65,6 +65,8 @@ export class Rows implements RowSink<Pending> {
   readonly #slotCounts: SlotCounts | undefined;
   /** Called when the newest row of an element is committed. */
   onElementCommitted: (element: Place) => void = nothing;
+  /** Called with each row of several that are stored, because many may take long. */
+  goesOn: () => void = nothing;
 
   constructor(store: Store, { filter, cacheBytes, follower, slotCounts }: RowsOptions) {
     this.#store = store;
@@ -201,6 +203,7 @@ export class Rows implements RowSink<Pending> {
     if (place === undefined) return body(held);
     // A Later that `use` returns keeps the key until it has settled, and is its own answer.
     const take = (row: Buffer | undefined): Later<T> => {
+      if (held.size >= manyRows) this.goesOn();
       held.set(place.id, row === undefined ? emptyBytes : copied(row));
       const next = (): Later<T> => this.#hold(places, held, body, goesOn);
       // Each key in memory goes deeper into the stack.
@@ -287,7 +290,9 @@ export class Rows implements RowSink<Pending> {
   /** The same for several keys: all of them are committed, or none. */
   writeAll({ writes, changes, tallies }: RowBatch): Later<void> {
     if (writes.length === 0) return undefined;
+    const goesOn = writes.length < manyRows ? nothing : this.goesOn;
     const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
+      goesOn();
       if (isNew) this.#comes(place);
       return new Pending(place, row, change, this.#committedWith(place, own));
     });
@@ -298,12 +303,18 @@ export class Rows implements RowSink<Pending> {
       done.fail(error);
     };
     const settled = (): void => {
-      for (const pending of pendings) pending.settle();
+      for (const pending of pendings) {
+        goesOn();
+        pending.settle();
+      }
       done.confirm();
     };
     this.#store.writeFor({ settle: settled, fail: failed }, changes, tallies);
     // Only now: the rows that are replaced may lie where the cache puts the new ones.
-    if (done.pending) for (const pending of pendings) this.#makeNewest(pending);
+    for (const pending of done.pending ? pendings : []) {
+      goesOn();
+      this.#makeNewest(pending);
+    }
     return done;
   }
 
@@ -386,6 +397,8 @@ export class Rows implements RowSink<Pending> {
     });
   }
 }
+
+const manyRows = 1000;
 
 /** Keys that are taken in one go. */
 const depthMax = 100;
