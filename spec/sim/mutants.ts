@@ -150,8 +150,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/connection/transactions.ts',
-        find: '(differs ? undefined : start(batch, queue))',
-        replace: '(differs && queue.length === 0 ? undefined : start(batch, queue))',
+        find: 'if (watched.length === 0) return false;',
+        replace: 'if (watched.length >= 0) return false;',
       },
     ],
   },
