@@ -110,7 +110,11 @@ export class Drafts {
       const current = new CurrentRow(row, flushed, nowMs, issuers);
       const { collections } = this.#elements;
       const atFirst = place.isElement ? undefined : collections.glance(place);
-      return new Draft(place, row, current, collections, atFirst);
+      const draft = new Draft(place, row, current, collections, atFirst);
+      // Its last element may have gone at a time when it was not in memory.
+      const isHollow = atFirst?.size === 0 && row !== undefined && draft.collectionShown !== 0;
+      if (isHollow) this.#elements.noteIfHollow(place);
+      return draft;
     }
     // Elements that the unit has flushed itself are gone for it.
     const none = { find: () => new Collection(flushedBy) };

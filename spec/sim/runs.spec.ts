@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import { root } from '../support/root.ts';
 import { brokenBuilds } from '../trials/faults/broken-builds.ts';
 import { Campaign } from './campaign.ts';
+import { simulateCarts } from './carts.ts';
 import { mutants } from './mutants.ts';
 import { type Plan, planOf } from './plan.ts';
 import { type Outcome, simulate } from './simulate.ts';
@@ -62,6 +63,11 @@ describe('runs of the simulated ring', () => {
       expectSound(await simulate(plan));
     });
   }
+
+  it('keep what once broke: a key stayed without its elements', async () => {
+    const { failures } = await simulateCarts(110);
+    expect(failures, 'npm run sim -- --only carts --seed 110').to.deep.equal([]);
+  });
 
   it('are the same in two processes', async () => {
     const hashes = new Set<string>();

@@ -48,7 +48,7 @@ export class ElementWatch {
   readonly #thinned = new Map<string, Place>();
   /** Keys of which a peer has sent an element. */
   readonly #hidden = new Map<string, Place>();
-  /** Keys of which a peer has removed the last element that was known here. */
+  /** Keys of which a peer has removed the last element that was known here, or found so. */
   readonly #hollow = new Map<string, Place>();
   /** Keys that two sides have written: one may have deleted what the other has given an expiry. */
   readonly #contested = new Map<string, Place>();
@@ -119,6 +119,11 @@ export class ElementWatch {
   /** Notes a key that has lost elements whose rows are still there. */
   noteEmptied(head: Place): void {
     note(this.#emptied, head);
+  }
+
+  /** Notes a key that is there without any element, as far as both are in memory. */
+  noteIfHollow(head: Place): void {
+    if (this.#isHollow(head)) note(this.#hollow, head);
   }
 
   #isHollow(head: Place): boolean {
@@ -202,7 +207,7 @@ export class ElementWatch {
     } else if (isThere || wasThere) this.onElement(place, isThere);
     if (isThere && !wasThere) this.#came(place, row as Buffer);
     const isGone = wasThere && !isThere && !isOfUnit;
-    if (isGone && this.#isHollow(headPlaceOf(place))) note(this.#hollow, headPlaceOf(place));
+    if (isGone) this.noteIfHollow(headPlaceOf(place));
     // What is only forgotten is news to no member.
     const isNews = row !== undefined && !this.news.isIdle;
     if (isNews) this.#tellOf(place);
