@@ -13,15 +13,7 @@
  * An item between two others takes a free number between theirs, or else one more step behind the
  * left one. Numbers are taken at a distance, so going on at the same place needs no further steps.
  */
-import {
-  brieflyFrom,
-  mapKey,
-  readStamp,
-  room,
-  stampBytes,
-  writeStamp,
-  writeU48,
-} from '../base/bytes.ts';
+import { mapKey, room, stampBytes, writeStamp, writeU48 } from '../base/bytes.ts';
 
 const stepBytes = stampBytes + 6;
 /** Numbers lie between this and its negative. */
@@ -78,5 +70,9 @@ function step(number: number, mark: number): string {
 }
 
 function numberAt(position: string, at: number): number {
-  return readStamp(brieflyFrom(position.slice(at, at + stampBytes)), 0) - numberMax;
+  let number = 0;
+  for (let next = at; next < at + stampBytes; next += 1) {
+    number = number * 256 + position.charCodeAt(next);
+  }
+  return number - numberMax;
 }

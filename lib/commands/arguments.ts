@@ -9,7 +9,7 @@ import { assert } from '../base/assert.ts';
 import { copied, copyInto, u48Max, viewOf } from '../base/bytes.ts';
 import { parseDouble } from '../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../base/errors.ts';
-import { fitsInt64, parseInt64 } from '../updates/integers.ts';
+import { fitsInt64, parseInt64, parseInteger } from '../updates/integers.ts';
 import type { ExpireCondition } from '../updates/update.ts';
 
 /** An argument that exists, because the arity of the command was checked. */
@@ -47,18 +47,6 @@ export function ownAll(args: readonly Buffer[]): Buffer[] {
 /** A request to be kept for as long as an operation takes. */
 export function copiedAll(args: readonly Buffer[]): readonly Buffer[] {
   return args.map((argument) => copied(argument));
-}
-
-/** The signed 64-bit integer that the text says, as a number where that is exact; or undefined. */
-export function parseInteger(text: Buffer): number | bigint | undefined {
-  const value = parseInt64(text);
-  return value === undefined ? undefined : numberIfExact(value);
-}
-
-/** Integers are numbers where those are exact, because they are faster. */
-export function numberIfExact(value: bigint): number | bigint {
-  const exact = Number(value);
-  return Number.isSafeInteger(exact) ? exact : value;
 }
 
 /** A signed 64-bit integer; else a RedisError with `text`. */
@@ -101,6 +89,8 @@ export function scanCursor(argument: Buffer): bigint {
 
 /** A double as strtod reads it, neither NaN nor beyond its range; else a RedisError with `text`. */
 export function double(argument: Buffer, text = 'ERR value is not a valid float'): number {
+  const integer = parseInteger(argument);
+  if (typeof integer === 'number') return integer;
   const written = argument.toString('latin1');
   const value = parseDouble(written);
   if (value === undefined || Number.isNaN(value) || isBeyondRange(value, written)) {
@@ -179,9 +169,8 @@ export interface ExpiryOption {
  * `command` is the full name, for the error. Beyond the year 10889 it is drawn to 2^48 - 1 ms.
  */
 export function expiryInstant(option: ExpiryOption, nowMs: number, command: string): number {
-  const given = integer64(option.text);
-  if (given <= 0n) throw invalidExpiry(command);
-  return storable(instant(given, option.form, nowMs, command));
+  if (clampedInteger(option.text) <= 0) throw invalidExpiry(command);
+  return expiryInstantOrPast(option, nowMs, command);
 }
 
 /**
@@ -189,18 +178,13 @@ export function expiryInstant(option: ExpiryOption, nowMs: number, command: stri
  * allowed; it is at least 1.
  */
 export function expiryInstantOrPast(option: ExpiryOption, nowMs: number, command: string): number {
-  return storable(instant(integer64(option.text), option.form, nowMs, command));
-}
-
-function instant(given: bigint, form: ExpiryForm, nowMs: number, command: string): bigint {
-  const duration = given * BigInt(form.unitMs);
-  const at = form.relative ? duration + BigInt(nowMs) : duration;
-  if (!fitsInt64(duration) || !fitsInt64(at)) throw invalidExpiry(command);
-  return at;
-}
-
-function storable(at: bigint): number {
-  return at < 1n ? 1 : at > BigInt(u48Max) ? u48Max : Number(at);
+  const { text, form } = option;
+  const fromMs = form.relative ? nowMs : 0;
+  const at = clampedInteger(text) * form.unitMs + fromMs;
+  if (at >= 1 && at <= u48Max) return at;
+  const duration = integer64(text) * BigInt(form.unitMs);
+  if (!fitsInt64(duration) || !fitsInt64(duration + BigInt(fromMs))) throw invalidExpiry(command);
+  return at < 1 ? 1 : u48Max;
 }
 
 function invalidExpiry(command: string): RedisError {

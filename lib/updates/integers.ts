@@ -15,6 +15,24 @@ const nine = 0x39;
 
 /** undefined: not the canonical text of a signed 64-bit integer. */
 export function parseInt64(text: Uint8Array): bigint | undefined {
+  const value = parseDigits(text);
+  return typeof value === 'number' ? BigInt(value) : value;
+}
+
+/** As `parseInt64`, as a number where that is exact. */
+export function parseInteger(text: Uint8Array): number | bigint | undefined {
+  const value = parseDigits(text);
+  return typeof value === 'bigint' ? numberIfExact(value) : value;
+}
+
+/** Integers are numbers where those are exact, because they are faster. */
+export function numberIfExact(value: bigint): number | bigint {
+  const exact = Number(value);
+  return Number.isSafeInteger(exact) ? exact : value;
+}
+
+/** A number if the text is short. */
+function parseDigits(text: Uint8Array): number | bigint | undefined {
   const digitsAt = text[0] === minus ? 1 : 0;
   const digits = text.length - digitsAt;
   if (digits < 1 || digits > longDigitsMax) return undefined;
@@ -26,7 +44,7 @@ export function parseInt64(text: Uint8Array): bigint | undefined {
     if (digit < 0) return undefined;
     value = value * 10 + digit;
   }
-  if (short === text.length) return BigInt(digitsAt === 1 ? -value : value);
+  if (short === text.length) return digitsAt === 1 ? -value : value;
   let whole = BigInt(value);
   for (let at = short; at < text.length; at += 1) {
     const digit = digitAt(text, at);

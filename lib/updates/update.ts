@@ -25,7 +25,7 @@ export type Update =
       readonly kind: 'set';
       readonly bytes: Buffer;
       readonly expireAtMs: number | 'keep';
-      readonly condition?: 'nx' | 'xx';
+      readonly condition?: 'nx' | 'xx' | undefined;
       /** The answer needs the old value (GETSET, SET .. GET), so it must be read first. */
       readonly readsOld?: boolean;
     }

@@ -10,8 +10,8 @@ import {
   integerWithin,
   isWord,
   Options,
-  parseInteger,
 } from '../../lib/commands/arguments.ts';
+import { parseInteger } from '../../lib/updates/integers.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const nowMs = 1_767_225_600_000;

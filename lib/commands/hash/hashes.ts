@@ -4,14 +4,14 @@ import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../collections/ordering.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../protocol/reply.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
-import { fitsInt64, parseInt64 } from '../../updates/integers.ts';
+import { fitsInt64, numberIfExact, parseInt64 } from '../../updates/integers.ts';
 import {
   addLongDoubles,
   formatLongDouble,
   type LongDouble,
   parseLongDouble,
 } from '../../updates/long-double.ts';
-import { argument, integer64, numberIfExact } from '../arguments.ts';
+import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import {
   bulkOf,

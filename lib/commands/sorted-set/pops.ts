@@ -19,6 +19,8 @@ import { membersReply, memberWithScore } from './replies.ts';
 export const popEnds = ['min', 'max'] as const;
 export type PopEnd = (typeof popEnds)[number];
 
+const popEvents = { min: sortedSetEvent('zpopmin'), max: sortedSetEvent('zpopmax') } as const;
+
 /** See `KeyElements.deleteAll`: a record for each takes seconds from there on. */
 const spareWrites = 50_000;
 
@@ -41,7 +43,7 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
   const [from, to] = end === 'min' ? [0, count] : [size - count, size];
   const popped = members.ranked('value').slice(from, to, end === 'max');
   members.take(popped, () => remove(members, popped));
-  if (popped.length > 0) changed(call, key, sortedSetEvent(`zpop${end}`), members);
+  if (popped.length > 0) changed(call, key, popEvents[end], members);
   return popped;
 }
 
@@ -69,6 +71,7 @@ export function zpop(end: PopEnd): Handler {
     const notPositive = 'ERR value is out of range, must be positive';
     const count = given && integerWithin(given, 0, Number.MAX_SAFE_INTEGER, notPositive);
     const popped = popFrom(call, argument(args, 1), end, count ?? 1);
-    return count === undefined ? popped.flatMap(memberWithScore) : membersReply(call, popped, true);
+    if (count !== undefined) return membersReply(call, popped, true);
+    return popped[0] === undefined ? [] : memberWithScore(popped[0]);
   });
 }

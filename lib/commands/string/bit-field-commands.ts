@@ -1,20 +1,14 @@
 /** BITFIELD: several integers within one string are read and changed together. */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { highestOf } from '../../base/lists.ts';
 import type { Reply } from '../../protocol/reply.ts';
 import { ringStringBytesMax } from '../../updates/apply.ts';
-import { parseInt64 } from '../../updates/integers.ts';
+import { numberIfExact, parseInt64 } from '../../updates/integers.ts';
 import { lookUp, lookUpToWrite, update } from '../access.ts';
-import {
-  argument,
-  firstKey,
-  integer64,
-  integerWithin,
-  numberIfExact,
-  Options,
-} from '../arguments.ts';
+import { argument, firstKey, integer64, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { firstArgument } from '../key-positions.ts';
 import type { KeyEvent } from '../notifier.ts';

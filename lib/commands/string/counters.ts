@@ -7,9 +7,9 @@ import { RedisError } from '../../base/errors.ts';
 import { type Later, shaped } from '../../base/later.ts';
 import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
 import type { Reply } from '../../protocol/reply.ts';
-import { int64Min } from '../../updates/integers.ts';
+import { int64Min, parseInteger } from '../../updates/integers.ts';
 import { update } from '../access.ts';
-import { argument, integer64, parseInteger } from '../arguments.ts';
+import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { firstArgument } from '../key-positions.ts';
 

@@ -85,8 +85,8 @@ function setUpdate(call: Call, args: readonly Buffer[]): SetUpdate {
     kind: 'set',
     bytes: argument(args, 2),
     expireAtMs: expiry === 'keep' ? 'keep' : instantOf(call, expiry, 'set'),
-    ...(condition !== undefined && { condition }),
-    ...(readsOld && { readsOld }),
+    condition,
+    readsOld,
   };
 }
 

@@ -190,7 +190,7 @@ function write(
   const next: Sibling =
     effect.kind === 'delete'
       ? { ...fresh, kind: siblingKind.tombstone }
-      : { ...fresh, expireAtMs: effect.expireAtMs, bytes: effect.bytes };
+      : plainSibling(fresh.dot, effect.bytes, effect.expireAtMs);
   return context === undefined
     ? putCoveringAll({ vv: allSeen(current) }, next)
     : put(current.record, context, next);

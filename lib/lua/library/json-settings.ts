@@ -16,6 +16,8 @@ export interface JsonSettings {
   sparseRatio: number;
   /** Up to this length a list may have any holes. */
   sparseSafe: number;
+  /** A script has called one of the functions that set them. */
+  areTouched: boolean;
 }
 
 export function defaultSettings(): JsonSettings {
@@ -29,6 +31,7 @@ export function defaultSettings(): JsonSettings {
     convertSparse: false,
     sparseRatio: 2,
     sparseSafe: 10,
+    areTouched: false,
   };
 }
 
@@ -57,17 +60,21 @@ function isOn(value: Value, number: number): boolean {
 
 /** Functions that set what they are given, and return what is set. */
 export function settingFunctions(settings: JsonSettings) {
+  const touch = (args: readonly Value[], most: number): void => {
+    checkCount(args, most);
+    settings.areTouched = true;
+  };
   const count =
     (name: Setting<number>, most: number) =>
     (...args: Value[]): Results => {
-      checkCount(args, 1);
+      touch(args, 1);
       if (args[0] !== undefined) settings[name] = integer(args[0], 1, 1, most);
       return settings[name];
     };
   const choice =
     (name: 'decodeInvalidNumbers' | 'keepBuffer') =>
     (...args: Value[]): Results => {
-      checkCount(args, 1);
+      touch(args, 1);
       if (args[0] !== undefined) settings[name] = isOn(args[0], 1);
       return settings[name];
     };
@@ -78,14 +85,14 @@ export function settingFunctions(settings: JsonSettings) {
     decode_invalid_numbers: choice('decodeInvalidNumbers'),
     encode_keep_buffer: choice('keepBuffer'),
     encode_invalid_numbers: (...args: Value[]): Results => {
-      checkCount(args, 1);
+      touch(args, 1);
       const [value] = args;
       if (value === 'null') settings.encodeInvalidNumbers = value;
       else if (value !== undefined) settings.encodeInvalidNumbers = isOn(value, 1);
       return settings.encodeInvalidNumbers;
     },
     encode_sparse_array: (...args: Value[]): Results => {
-      checkCount(args, 3);
+      touch(args, 3);
       const [convert, ratio, safe] = args;
       if (convert !== undefined) settings.convertSparse = isTrue(isOn(convert, 1));
       if (ratio !== undefined) settings.sparseRatio = integer(ratio, 2, 0, intMax);

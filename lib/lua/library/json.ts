@@ -14,7 +14,7 @@ const defaults = defaultSettings();
 
 /** Settings end with the script that made them. */
 export function resetJson(): void {
-  Object.assign(settings, defaults);
+  if (settings.areTouched) Object.assign(settings, defaults);
 }
 
 function library(own = settings) {
