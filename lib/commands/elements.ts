@@ -10,13 +10,12 @@ import type { Element } from '../collections/ordering.ts';
 import { Bulk, type Reply } from '../protocol/reply.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
 import type { KeyElements } from '../units/key-elements.ts';
-import type { Unit } from '../units/unit.ts';
 import { argument, clampedInteger, firstKey, Options, scanCursor } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { type Fill, fillNow, mayFill } from './filling.ts';
 import { noteWrite, notify, tellMiss } from './key-notes.ts';
 import { type KeyEvent, keyEvents } from './notifier.ts';
-import { asUnit, onlyAsUnit } from './together.ts';
+import { asUnit, onlyAsUnit, unitOf } from './together.ts';
 
 /** A command on the elements of its first key; `args` are as in any handler. */
 export type OnElements = (elements: KeyElements, call: Call, args: readonly Buffer[]) => Reply;
@@ -102,11 +101,6 @@ export function countLook(call: Call, key: Buffer, isThere: boolean): void {
     call.statistics.miss();
     tellMiss(call, key);
   }
-}
-
-function unitOf({ unit }: Call): Unit {
-  if (unit === undefined) throw new Error('elements are read and changed inside a unit of work');
-  return unit;
 }
 
 /** The elements that a key has, whatever their kind; undefined: it holds a string, or nothing. */

@@ -3,6 +3,7 @@
  * several keys (RENAME, MSETNX). They run as a unit of work at the node that can change all their
  * keys; where no node can, `apart` is what runs instead.
  */
+import { assert } from '../base/assert.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, isExpected, isLater, type Later } from '../base/later.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
@@ -18,9 +19,33 @@ import { delegate } from './delegated.ts';
 import { noteWrite } from './key-notes.ts';
 import type { Session } from './session.ts';
 
-/** The call of a command inside a unit of work. */
-export function within(call: Call, unit: Unit): Call {
-  return { ...call, coordinator: unit.coordinator, batched: true, unit };
+/**
+ * The call of a command inside a unit of work. Written out, because a spread makes an object of
+ * another shape, which slows every function that takes both.
+ */
+export function within(call: Call, unit: Unit, session: Session = call.session): Call {
+  return {
+    session,
+    coordinator: unit.coordinator,
+    ports: call.ports,
+    statistics: call.statistics,
+    commands: call.commands,
+    ownNames: call.ownNames,
+    pause: call.pause,
+    scripts: call.scripts,
+    functions: call.functions,
+    notifier: call.notifier,
+    diagnostics: call.diagnostics,
+    batched: true,
+    unit,
+    settledHere: call.settledHere,
+  };
+}
+
+/** The unit of work around a command that runs only inside one. */
+export function unitOf({ unit }: Call): Unit {
+  assert(unit !== undefined, 'the command runs inside a unit of work');
+  return unit;
 }
 
 /** What a tracking connection learns inside a unit counts once that is committed. */
@@ -45,8 +70,7 @@ export function withFork<T>(session: Session, unit: Unit, run: () => T): T {
  * however often the unit runs.
  */
 export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer[]): Reply {
-  const { unit } = call;
-  if (unit === undefined) throw new Error('a command runs inside a unit of work');
+  const unit = unitOf(call);
   // Others must not see what a void run does. The commands of a script are looked at one by one.
   const { keys, takesEffectOnCommit } = entry.row;
   const isSeen = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;

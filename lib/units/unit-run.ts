@@ -83,8 +83,7 @@ export class UnitRun<T> {
       const draft = place.isElement ? undefined : open(place);
       if (draft !== undefined) drafts[count++] = draft;
     }
-    drafts.length = count;
-    return drafts;
+    return count === drafts.length ? drafts : drafts.slice(0, count);
   }
 
   #run(open: OpenDraft, opened: Draft[]): Turn<T> {

@@ -25,7 +25,7 @@ import { noteDenial } from '../denials.ts';
 import { denialFor, refusalInScript } from '../permissions.ts';
 import { isCluster, type Ports } from '../ports.ts';
 import { Session } from '../session.ts';
-import { runInside } from '../together.ts';
+import { runInside, unitOf, within } from '../together.ts';
 
 /** What is run: a script of EVAL, or a function of a library. */
 export interface Runnable {
@@ -75,7 +75,7 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
   }
   const run = (): Reply => replyOf(runnable.run(new Run(call, runnable, given)));
   // If it is ended, the other commands of the unit are still answered.
-  return call.unit === undefined ? run() : call.unit.attempt(run);
+  return unitOf(call).attempt(run);
 }
 
 /** What a script asks of this node. */
@@ -92,12 +92,13 @@ class Run implements ScriptRun {
     this.keys = keys;
     this.argv = argv;
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
-    const { session, unit, ports } = call;
+    const { session, ports } = call;
+    const unit = unitOf(call);
     // A unit that has to run again does the same again.
-    if (unit?.isRepeating !== true) session.scriptSeed = ports.system.random.below(seedsMax);
+    if (!unit.isRepeating) session.scriptSeed = ports.system.random.below(seedsMax);
     this.seed = session.scriptSeed;
     this.#startedAtMs = ports.system.clock.monotonicMs();
-    this.#call = { ...call, session: scriptSession(call.session, this.#startedAtMs) };
+    this.#call = within(call, unit, scriptSession(session, this.#startedAtMs));
   }
 
   call(args: Buffer[]): CommandReply {

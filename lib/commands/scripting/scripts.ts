@@ -1,4 +1,5 @@
 /** EVAL and its like, and SCRIPT. How a script runs is in `run-script.ts`. */
+import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
@@ -35,7 +36,7 @@ function find({ ports, scripts }: Call, sha1: string): Later<KnownScript | undef
 
 function bySha1(isReadOnly: boolean): Handler {
   return (call, args) => {
-    const sha1 = argument(args, 1).toString('latin1').toLowerCase();
+    const sha1 = mapKey(argument(args, 1)).toLowerCase();
     const found = call.unit?.keep('script', () => find(call, sha1));
     if (found === undefined) throw new RedisError(noScript);
     return runScript(call, found.script, scriptArguments(args, isReadOnly));
