@@ -43,6 +43,8 @@ export type Guard = (text: (name: string) => string) => string | undefined;
 /** CONFIG SET uses `set`; listeners are told of changes. */
 export class Config {
   readonly #values = new Map<string, string>(allDirectives.map((row) => [row.name, row.default]));
+  /** Values as they were read last: some are asked for with every request. */
+  readonly #numbers = new Map<string, { readonly text: string; readonly number: number }>();
   readonly #given = new Set<string>();
   readonly #listeners = new Map<string, (() => void)[]>();
   readonly #guards = new Map<string, Guard>();
@@ -61,7 +63,11 @@ export class Config {
 
   number(name: string): number {
     const text = this.text(name);
-    return text === 'yes' ? 1 : text === 'no' ? 0 : Number(text);
+    const known = this.#numbers.get(name);
+    if (known?.text === text) return known.number;
+    const number = text === 'yes' ? 1 : text === 'no' ? 0 : Number(text);
+    this.#numbers.set(name, { text, number });
+    return number;
   }
 
   flag(name: string): boolean {

@@ -15,7 +15,7 @@
  * Rules and error texts are those of Redis 7.0 (processMultibulkBuffer, processInlineBuffer): a
  * header ends at CR and one byte more, a bulk is followed by two bytes of any value.
  */
-import { emptyBytes, own, viewOf } from '../base/bytes.ts';
+import { byteAt, emptyBytes, own, viewOf } from '../base/bytes.ts';
 import { splitInline } from './inline.ts';
 
 /** The first word is the command. Views of what was pushed, borrowed until `keep`. Never empty. */
@@ -47,6 +47,8 @@ const aheadBytesMax = 16 * 1024;
 /** Up to this number the array of arguments is made with its final length. */
 const exactArgumentsMax = 16;
 const nameBytesMax = 24;
+/** The names of commands that were read last, by a hash of their ends and their length. */
+const lastNames = new Array<Buffer>(256).fill(emptyBytes);
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -90,7 +92,6 @@ export class RequestReader {
   #argumentsFound = 0;
   #argumentsMissing = 0;
   /** The name of the last command: a copy, handed out again as long as the same one comes. */
-  #name = emptyBytes;
   /** Length of the bulk whose header has been read, else -1. */
   #bulkBytes = -1;
   #failure: ProtocolError | undefined;
@@ -240,19 +241,21 @@ export class RequestReader {
   }
 
   /**
-   * A connection repeats the same few command names, so the last one is reused. A new view for each
-   * would be half of all garbage.
+   * Clients repeat the same few command names, so those are reused. A new view for each would be
+   * half of all garbage.
    */
   #takeName(stop: number): Buffer {
-    const name = this.#name;
     const buffer = this.#buffer;
     const start = this.#at;
     const length = stop - start;
     if (length > nameBytesMax) return this.#view(stop);
+    const hash = byteAt(buffer, start) * 31 + byteAt(buffer, stop - 1) * 7 + length;
+    const place = hash % lastNames.length;
+    const name = lastNames[place] as Buffer;
     let same = length === name.length;
     for (let at = 0; same && at < length; at += 1) same = buffer[start + at] === name[at];
-    if (!same) this.#name = own(this.#view(stop));
-    return this.#name;
+    if (!same) lastNames[place] = own(this.#view(stop));
+    return lastNames[place] as Buffer;
   }
 
   /** False if the header is incomplete or wrong. */

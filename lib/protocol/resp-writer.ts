@@ -19,7 +19,7 @@ import {
 } from '../base/bytes.ts';
 import { decimalText, doubleText } from '../base/double-text.ts';
 import { nothing } from '../base/later.ts';
-import { Bulk, longMin, type MapReply, ok, type Reply } from './reply.ts';
+import { Bulk, longMin, type MapReply, ok, queued, type Reply } from './reply.ts';
 
 export type Protocol = 2 | 3;
 
@@ -49,6 +49,7 @@ const doubleMark = 0x2c;
 
 const crlf = '\r\n';
 const okBytes = Buffer.from('+OK\r\n');
+const queuedBytes = Buffer.from('+QUEUED\r\n');
 const booleanBytes = { true: Buffer.from('#t\r\n'), false: Buffer.from('#f\r\n') } as const;
 const nullBytes = { 2: Buffer.from('$-1\r\n'), 3: Buffer.from('_\r\n') } as const;
 const nullArrayBytes = { 2: Buffer.from('*-1\r\n'), 3: Buffer.from('_\r\n') } as const;
@@ -150,6 +151,7 @@ export class ReplyWriter {
 
   #encode(reply: Reply, protocol: Protocol): void {
     if (reply === ok) this.#bytes(okBytes);
+    else if (reply === queued) this.#bytes(queuedBytes);
     else if (reply === null) this.#bytes(nullBytes[protocol]);
     else if (isBytes(reply)) this.#bulk(reply);
     else if (reply instanceof Bulk) this.#text(reply.text);

@@ -207,7 +207,7 @@ export class GroupCommit {
     changes: readonly Change[],
     tallies: readonly TallyChange[],
   ): WriteBatch {
-    const last = this.#queue[this.#queue.length - 1];
+    const last = this.#queue.at(-1);
     if (last?.add(waiter, changes, tallies) === true) return last;
     const batch = this.#newBatch();
     batch.add(waiter, changes, tallies);

@@ -94,7 +94,7 @@ function exec(call: Call): Later<Reply> {
   const { session } = call;
   const { db, queue, queueFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
-  const watched = [...session.watched.values()];
+  const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
   leaveTransaction(session);
   if (queueFailed) throw new RedisError(abortedByErrors);
   if (session.caching !== undefined) {

@@ -38,7 +38,7 @@ export class RowBatch implements RowSink<void> {
     { low, high }: Hash64,
   ): void {
     this.writes.push({ place, row, isNew, tallies, change: { low, high } });
-    this.changes.push(...changes);
-    this.tallies.push(...tallies);
+    for (const change of changes) this.changes.push(change);
+    for (const change of tallies) this.tallies.push(change);
   }
 }
