@@ -109,8 +109,8 @@ export class Ranked<T = unknown> {
   #placeOf(rank: number): number {
     if (rank === 0) return (this.#runs[0] as Run).from;
     if (rank === this.#size - 1) return (this.#runs.at(-1) as Run).to - 1;
-    const at = this.#ranks.placeOf(rank);
-    return (this.#runs[at] as Run).from + rank - this.#ranks.before(at);
+    const at = this.#ranks().placeOf(rank);
+    return (this.#runs[at] as Run).from + rank - this.#ranks().before(at);
   }
 
   /** How many elements come before this one, which need not be there itself. */
@@ -119,7 +119,7 @@ export class Ranked<T = unknown> {
     const at = this.#runOf(element, prefix);
     const run = this.#runs[at];
     if (run === undefined) return this.#size;
-    return this.#ranks.before(at) + this.#placeIn(run, element, prefix) - run.from;
+    return this.#ranks().before(at) + this.#placeIn(run, element, prefix) - run.from;
   }
 
   /** The elements from one rank up to, not including, another; in reverse: from the last on. */
@@ -142,9 +142,9 @@ export class Ranked<T = unknown> {
     const first = Math.max(from, 0);
     const last = Math.min(to, this.#size) - 1;
     if (first > last) return;
-    let at = this.#ranks.placeOf(reverse ? last : first);
+    let at = this.#ranks().placeOf(reverse ? last : first);
     let run = this.#runs[at] as Run;
-    let place = run.from + (reverse ? last : first) - this.#ranks.before(at);
+    let place = run.from + (reverse ? last : first) - this.#ranks().before(at);
     let left = last - first + 1;
     for (;;) {
       const count = Math.min(left, pageMax, reverse ? place + 1 - run.from : run.to - place);
@@ -161,7 +161,7 @@ export class Ranked<T = unknown> {
     }
   }
 
-  get #ranks(): RunningTotals {
+  #ranks(): RunningTotals {
     this.#totals ??= new RunningTotals(this.#runs.map(({ from, to }) => to - from));
     return this.#totals;
   }

@@ -93,14 +93,14 @@ export class Notifier {
   }
 
   /** The classes that any member wants: a client that listens there hears of all nodes' writes. */
-  get #classes(): string {
+  #classes(): string {
     let classes = '';
     for (const { name } of this.#pubsub.topics.of('events')) classes += name.toString('latin1');
     return classes;
   }
 
   tells({ letter }: KeyEvent): boolean {
-    return this.#classes.includes(letter);
+    return this.#classes().includes(letter);
   }
 
   /** `by`: the client that changed it; undefined: it has expired. */
@@ -111,7 +111,7 @@ export class Notifier {
 
   /** `key` is borrowed for the call. */
   tell(db: number, key: Buffer, events: Events): void {
-    const classes = this.#classes;
+    const classes = this.#classes();
     for (const { letter, name } of events) {
       if (!classes.includes(letter)) continue;
       if (classes.includes('K')) {

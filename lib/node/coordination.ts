@@ -226,7 +226,7 @@ export class Coordination {
     await this.#givenAway();
     await succession.stop();
     for (const timer of this.#timers) timer.cancel();
-    if (this.#mayGo) await this.membership.left();
+    if (this.#mayGo()) await this.membership.left();
     this.membership.stop();
     // What is under way to a silent peer ends with the links, not with its deadline.
     const ended = Promise.all([this.#movement.stop(), this.healing.stop()]);
@@ -270,11 +270,11 @@ export class Coordination {
    * Whether this node is in no layout any more and keeps no hint. The new owners have filled
    * themselves by then, so what it still holds are spare copies.
    */
-  get #mayGo(): boolean {
-    return this.#isOut && this.#needed.hints.pending === 0;
+  #mayGo(): boolean {
+    return this.#isOut() && this.#needed.hints.pending === 0;
   }
 
-  get #isOut(): boolean {
+  #isOut(): boolean {
     const { topology } = this.#needed;
     return !topology.isChanging && !topology.isActive(topology.selfId);
   }
@@ -283,7 +283,7 @@ export class Coordination {
   async #givenAway(): Promise<void> {
     const { system, hints } = this.#needed;
     for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
-      if (!this.#isOut || hints.pending === 0) return;
+      if (!this.#isOut() || hints.pending === 0) return;
       await pause(system.timers, lookMs);
     }
   }
@@ -291,7 +291,7 @@ export class Coordination {
   /** Hands the spare copies over too, unless the members have forgotten this node. */
   #leaveWhenDone(): void {
     const isDone = !this.#movement.isPending || this.membership.isForgotten;
-    if (this.#mayGo && isDone) void this.membership.left();
+    if (this.#mayGo() && isDone) void this.membership.left();
   }
 
   /**

@@ -31,13 +31,13 @@ export class Delegation {
     const { transport, counts } = this.#parts;
     counts.forwards += 1;
     const answer = transport
-      .call(peer, peerKinds.delegate, body, this.#awaitedMs)
+      .call(peer, peerKinds.delegate, body, this.#awaitedMs())
       .then(undefined, (error: unknown) => {
         if (!(error instanceof PeerError)) throw error;
         if (error.code === 'refused') return this.#refused(peer, new RedisError(error.message));
         throw new Unanswered(error, 'the coordinator of these keys');
       });
-    return this.#begun.watch(answer);
+    return this.#begun().watch(answer);
   }
 
   /** One that does not run the batch any more may go by a newer layout: its keys have moved. */
@@ -58,20 +58,20 @@ export class Delegation {
       const { from, body } = message;
       refuse(from);
       refuseElsewhere(this.#parts, message);
-      if (succession.isServing) return this.#begun.watch(run(body));
+      if (succession.isServing) return this.#begun().watch(run(body));
       const batch = Buffer.from(body);
-      const begin = (): Later<Buffer> => this.#begun.watch(run(batch));
-      return succession.run(whileAwaited(system, this.#awaitedMs, begin));
+      const begin = (): Later<Buffer> => this.#begun().watch(run(batch));
+      return succession.run(whileAwaited(system, this.#awaitedMs(), begin));
     });
   }
 
   /** How long the sender of a batch waits for its answer. */
-  get #awaitedMs(): number {
+  #awaitedMs(): number {
     return this.#parts.settings().timeoutMs * roundsOfBatch;
   }
 
   /** What counts a batch that was begun. Without units of work it goes by its sender's routes. */
-  get #begun(): UnderWay {
+  #begun(): UnderWay {
     const { ring, sentUnits, underWay } = this.#parts;
     return ring.allCan('units') ? sentUnits : underWay;
   }

@@ -104,25 +104,25 @@ export class Draft implements Current {
   }
 
   get elements(): VersionVector {
-    const isPlain = this.#collection === undefined && !this.#holdsCollection;
+    const isPlain = this.#collection === undefined && !this.#holdsCollection();
     return isPlain ? nothingSeen : this.collection.seen;
   }
 
   /** A plain write asks this of every key, so the usual row is not decoded. */
-  get #holdsCollection(): boolean {
+  #holdsCollection(): boolean {
     const { row } = this;
-    if (this.#isStored && (row === undefined || collectionIn(row) === 0)) return false;
+    if (this.#isStored() && (row === undefined || collectionIn(row) === 0)) return false;
     return holdsCollection(this.record);
   }
 
   /** Neither the unit nor other replicas have added anything. */
-  get #isStored(): boolean {
+  #isStored(): boolean {
     return this.#written === undefined && this.#known === undefined;
   }
 
   /** The code of the collection that a reader would see now; 0: something else, or nothing. */
   get collectionShown(): number {
-    if (this.#isStored) {
+    if (this.#isStored()) {
       this.#collectionStored ??= this.stored.collectionShown ?? 0;
       if (this.#collectionStored !== 0) return this.#collectionStored;
     }
@@ -132,7 +132,7 @@ export class Draft implements Current {
 
   /** Those of its siblings. */
   get dots(): readonly Dot[] {
-    const sole = this.#isStored ? this.stored.soleDot : undefined;
+    const sole = this.#isStored() ? this.stored.soleDot : undefined;
     return sole === undefined ? this.record.siblings.map(({ dot }) => dot) : [sole];
   }
 

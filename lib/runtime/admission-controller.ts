@@ -155,14 +155,14 @@ export class AdmissionController implements Background {
     };
     const nowMs = clock.monotonicMs();
     const isOver = nowMs >= this.#turnAtMs + turnMs;
-    const pauseMs = this.#isStopped ? 0 : this.#dueMs;
+    const pauseMs = this.#isStopped ? 0 : this.#dueMs();
     const leftMs = this.#grantedAtMs + pauseMs - nowMs;
     if (isOver) this.#turnAtMs = nowMs + Math.max(0, leftMs);
     if (isOver && leftMs > 0) timers.after(leftMs, grant);
     else timers.soon(grant);
   }
 
-  get #dueMs(): number {
+  #dueMs(): number {
     if (this.#urgent > 0) return pauseMsMax;
     const isServing = this.#ticksWithoutClients < servingTicks;
     return Math.max(this.#pauseMs, isServing ? servingPauseMs : 0);

@@ -150,7 +150,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
   /** Something has changed: a reply is ready, the socket has room, the input has ended. */
   turn(): void {
     if (this.#state === 'closed') return;
-    if (!this.#queued && this.#mayStart) this.#askForTurn();
+    if (!this.#queued && this.#mayStart()) this.#askForTurn();
     this.#flush();
     this.#steerReading();
   }
@@ -161,7 +161,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
     if (this.#inputEnded && this.#around.turns.areLate) this.#close();
     if (this.#state === 'closed') return nowMs;
     this.session.turnAtMs = nowMs;
-    for (let started = 0; this.#hasRoom && this.#startNext(); ) {
+    for (let started = 0; this.#hasRoom() && this.#startNext(); ) {
       started += 1;
       if (this.#turnIsOver(started, nowMs)) {
         this.#queued = true;
@@ -180,16 +180,16 @@ export class Connection implements Client, TurnTaker, Awaiting {
   sweep(nowMs: number): void {
     const { limits } = this.#around;
     // A message may have come before the client began to wait.
-    if (this.#isBlocked) this.turn();
+    if (this.#isBlocked()) this.turn();
     if (this.session.authenticated) this.#strangerSinceMs = Number.POSITIVE_INFINITY;
     else this.#strangerSinceMs = Math.min(this.#strangerSinceMs, nowMs);
     if (this.#isUsed) this.#idleSinceMs = nowMs;
     this.#isUsed = false;
-    if (this.#output.isAboveSoft(this.#outputLimit, nowMs)) {
+    if (this.#output.isAboveSoft(this.#outputLimit(), nowMs)) {
       this.#cutForOutput('its replies stayed above the soft output limit');
     } else if (nowMs - this.#strangerSinceMs > authenticationMs) {
       this.#cut('it did not authenticate in time');
-    } else if (nowMs - this.#idleSinceMs > limits.idleMs && !this.#isWaiting) {
+    } else if (nowMs - this.#idleSinceMs > limits.idleMs && !this.#isWaiting()) {
       this.#cut('it was idle');
     } else if (this.#state === 'ending' && this.#output.isStuck(nowMs)) {
       this.#cut('it did not take its last replies');
@@ -197,17 +197,17 @@ export class Connection implements Client, TurnTaker, Awaiting {
   }
 
   /** A command waits for a key: it runs alone, so only messages can be behind its reply. */
-  get #isBlocked(): boolean {
+  #isBlocked(): boolean {
     return this.#state === 'open' && this.session.unblock !== undefined;
   }
 
   /** The client waits for an answer, or for messages. */
-  get #isWaiting(): boolean {
+  #isWaiting(): boolean {
     const { session } = this;
     return this.#replies.placesCount > 0 || isSubscribed(session) || session.isMonitor;
   }
 
-  get #outputLimit(): OutputLimit {
+  #outputLimit(): OutputLimit {
     const { normalOutput, subscriberOutput } = this.#around.limits;
     return isSubscribed(this.session) ? subscriberOutput : normalOutput;
   }
@@ -241,7 +241,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
    */
   #receiveEnd(): void {
     this.#inputEnded = true;
-    if (this.#isBlocked) {
+    if (this.#isBlocked()) {
       this.#flush();
       this.#close();
       return;
@@ -257,7 +257,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
   }
 
   /** Whether a request may start. Most connections that are woken only have replies to send. */
-  get #mayStart(): boolean {
+  #mayStart(): boolean {
     return this.#held !== undefined || !this.#drained || this.#inputEnded;
   }
 
@@ -270,17 +270,17 @@ export class Connection implements Client, TurnTaker, Awaiting {
     return started >= requestsPerTurnMax || this.session.turnAtMs - sinceMs > turnMs;
   }
 
-  get #hasRoom(): boolean {
+  #hasRoom(): boolean {
     if (this.#state !== 'open' || !this.#window.hasRoom(this.#replies.placesCount)) return false;
     const output = this.#output;
-    return !output.isUntaken(this.session.authenticated) || output.bytes <= this.#pipelineBytes;
+    return !output.isUntaken(this.session.authenticated) || output.bytes <= this.#pipelineBytes();
   }
 
   /**
    * How much input may be read while earlier replies are unsent; 0 for clients that have not
    * authenticated.
    */
-  get #pipelineBytes(): number {
+  #pipelineBytes(): number {
     return this.session.authenticated ? this.#reader.heldBytes : 0;
   }
 
@@ -363,11 +363,11 @@ export class Connection implements Client, TurnTaker, Awaiting {
   }
 
   #flush(): void {
-    if (this.#isBlocked) this.#replies.letPass();
+    if (this.#isBlocked()) this.#replies.letPass();
     this.#isUsed ||= this.#replies.readyBytes > 0;
     this.#output.flush();
     this.#output.confirmDelivered(this.session);
-    if (this.#output.isAboveHard(this.#outputLimit)) {
+    if (this.#output.isAboveHard(this.#outputLimit())) {
       this.#cutForOutput('its replies passed client-output-buffer-limit');
     } else if (this.#state === 'ending' && this.#replies.placesCount === 0) {
       if (!this.#socket.writableEnded) this.#socket.end(() => this.#close());
@@ -376,7 +376,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
 
   /** An ending connection reads on and drops what it reads: unread input would reset the peer. */
   #steerReading(): void {
-    const mayRead = this.#state !== 'open' || this.#mayPile;
+    const mayRead = this.#state !== 'open' || this.#mayPile();
     if (mayRead !== this.#socket.isPaused()) return;
     if (mayRead) this.#socket.resume();
     else this.#socket.pause();
@@ -386,10 +386,10 @@ export class Connection implements Client, TurnTaker, Awaiting {
    * Whether input may be read beyond the limits, because the client may have to finish its pipeline
    * before it reads.
    */
-  get #mayPile(): boolean {
+  #mayPile(): boolean {
     const { authenticated } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
-    return this.#hasRoom && (this.#drained || this.#reader.heldBytes <= inputPauseBytes);
+    return this.#hasRoom() && (this.#drained || this.#reader.heldBytes <= inputPauseBytes);
   }
 
   /** Starts nothing more; closes when the replies so far are sent. */

@@ -155,7 +155,7 @@ export class PeerLink implements SocketEvents {
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
     this.#pulseAtMs = this.#world.system.clock.monotonicMs();
-    this.#world.complaints.clear(this.#host);
+    this.#world.complaints.clear(this.#host());
     this.#owner.onReady();
   }
 
@@ -200,12 +200,12 @@ export class PeerLink implements SocketEvents {
     return this.#socket?.remoteHost ?? '';
   }
 
-  get #host(): string {
+  #host(): string {
     return this.#owner.dialled ?? this.remoteHost;
   }
 
   #complain(reason: string, fields: object = {}): void {
-    this.#world.complaints.complain('warning', this.#host, reason, fields);
+    this.#world.complaints.complain('warning', this.#host(), reason, fields);
   }
 
   #say(bytes: Buffer): void {

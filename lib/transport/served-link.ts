@@ -79,13 +79,13 @@ export class ServedLink implements LinkOwner {
   }
 
   onReady(): void {
-    this.#heardAtMs = this.#nowMs;
+    this.#heardAtMs = this.#nowMs();
     this.#ports.onReady(this);
   }
 
   onHeard(): void {
     this.#heardSincePulse = true;
-    const nowMs = this.#nowMs;
+    const nowMs = this.#nowMs();
     const ms = nowMs - this.#heardAtMs;
     if (ms > heldMsMin) this.#silence = { ms, endedAtMs: nowMs };
     this.#heardAtMs = nowMs;
@@ -97,11 +97,11 @@ export class ServedLink implements LinkOwner {
 
   onFrame(frame: Frame): void {
     const { kind, requestId } = frame;
-    const ageMs = Math.max(0, this.#nowMs - frame.token);
+    const ageMs = Math.max(0, this.#nowMs() - frame.token);
     if (kind === pingKind) this.#ok(requestId, emptyBytes);
     else if (kind > requestKindMax) this.#link?.abort(`kind ${kind} is no request`);
     else if (ageMs > requestAgeMsMax) this.#refuse(requestId, 'ERR stale request');
-    else if (this.#isBusy) this.#refuse(requestId, 'BUSY too many requests are being handled');
+    else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');
     else this.#handle(frame, ageMs);
   }
 
@@ -129,7 +129,7 @@ export class ServedLink implements LinkOwner {
     );
   }
 
-  get #isBusy(): boolean {
+  #isBusy(): boolean {
     const unsentBytes = this.#link?.unsentBytes ?? 0;
     return this.#handledCount >= handledRequestsMax || unsentBytes >= unsentBytesMax;
   }
@@ -153,10 +153,10 @@ export class ServedLink implements LinkOwner {
 
   #answer(kind: number, requestId: number, body: Buffer): void {
     this.#saidSincePulse = true;
-    this.#link?.send(kind, requestId, Math.floor(this.#nowMs), body);
+    this.#link?.send(kind, requestId, Math.floor(this.#nowMs()), body);
   }
 
-  get #nowMs(): number {
+  #nowMs(): number {
     return this.#ports.world.system.clock.monotonicMs();
   }
 }

@@ -110,34 +110,34 @@ export class KeyElements {
 
   /** All writes to the elements that the unit has seen: another one, once any of them changes. */
   get seen(): VersionVector {
-    return this.#collection.seen;
+    return this.#collection().seen;
   }
 
   get size(): number {
-    return this.#elements?.size ?? 0;
+    return this.#elements()?.size ?? 0;
   }
 
   /** Whether there are any. */
   get isThere(): boolean {
-    return this.#known === undefined ? this.#isShown : this.size > 0;
+    return this.#known === undefined ? this.#isShown() : this.size > 0;
   }
 
-  get #isShown(): boolean {
+  #isShown(): boolean {
     return this.#head.collectionShown !== 0;
   }
 
   has(name: string): boolean {
     return this.#known === undefined
       ? this.#read(name) !== undefined
-      : this.#elements?.has(name) === true;
+      : this.#elements()?.has(name) === true;
   }
 
   get(name: string): string | undefined {
-    return this.#known === undefined ? this.#read(name) : this.#elements?.get(name);
+    return this.#known === undefined ? this.#read(name) : this.#elements()?.get(name);
   }
 
   #read(name: string): string | undefined {
-    if (this.#isOver) return undefined;
+    if (this.#isOver()) return undefined;
     return valueUnder(this.#head.vv, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
@@ -162,8 +162,8 @@ export class KeyElements {
   }
 
   #put(name: string, value: string, isNew: boolean): string | undefined {
-    if (!this.#isShown || this.#isHollow) this.#begin();
-    const collection = this.#collection;
+    if (!this.#isShown() || this.#isHollow()) this.#begin();
+    const collection = this.#collection();
     const draft = this.#changes.openElement(this.#placeOf(name, isNew));
     const elements = collection.of(elementKinds[this.kind]);
     const bytes = brieflyFrom(value);
@@ -184,10 +184,10 @@ export class KeyElements {
 
   /** Returns the value that the element had; undefined: there was none. */
   delete(name: string): string | undefined {
-    const elements = this.#elements;
+    const elements = this.#elements();
     if (elements?.has(name) !== true) return undefined;
     const draft = this.#changes.openElement(this.#placeOf(name));
-    const collection = this.#collection;
+    const collection = this.#collection();
     const dot = collection.fills.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
@@ -213,7 +213,7 @@ export class KeyElements {
    * over since, and they do not count any more.
    */
   fill(fill: Dot, elements: Elements): boolean {
-    const collection = this.#collection;
+    const collection = this.#collection();
     if (covered(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
     this.#begin(0, [fill]);
     collection.fill(elementKinds[this.kind], elements, fill);
@@ -229,7 +229,7 @@ export class KeyElements {
 
   /** A copy for another key, to be made in short steps. */
   copyFor(target: KeyElements): KeyCopy {
-    const source = this.#collection.of(elementKinds[this.kind]);
+    const source = this.#collection().of(elementKinds[this.kind]);
     return { seen: this.seen, elements: new ElementsCopy(source, target.newDestination()) };
   }
 
@@ -238,7 +238,7 @@ export class KeyElements {
     // They may have been read anew, where memory is scarce, without a change.
     const isSame = compareVersions(seen, source.seen) === 'equal';
     const changed =
-      elements.changedIn(source.#collection.of(elementKinds[source.kind])) ??
+      elements.changedIn(source.#collection().of(elementKinds[source.kind])) ??
       (isSame ? new Set<string>() : undefined);
     if (changed === undefined || !this.fill(fill, elements.destination.into)) return false;
     for (const name of changed) {
@@ -266,7 +266,7 @@ export class KeyElements {
    * the dot of a write over one that was there.
    */
   #change(draft: Draft, record: Record, over: Dot | undefined, undo: () => void): void {
-    const collection = this.#collection;
+    const collection = this.#collection();
     const { place } = draft;
     const { seen, watermark } = collection;
     collection.seen = join(seen, record.vv);
@@ -320,19 +320,19 @@ export class KeyElements {
 
   /** The elements in an order, with ranks; valid until the next change. */
   ranked(order: Order): Ranked {
-    const elements = this.#elements ?? noElements;
+    const elements = this.#elements() ?? noElements;
     if (!elements.isRanked(order)) for (const _ of elements.rank(order)) this.#changes.goesOn();
     return elements.ranked(order);
   }
 
   /** `count` different elements, or all, each as likely as any other. */
   sample(count: number, random: Random): readonly Element[] {
-    return this.#elements?.sample(count, (limit) => random.below(limit)) ?? [];
+    return this.#elements()?.sample(count, (limit) => random.below(limit)) ?? [];
   }
 
   /** In the order in which they came, as far as that is known. */
   [Symbol.iterator](): IterableIterator<Element> {
-    const elements = this.#elements ?? noElements;
+    const elements = this.#elements() ?? noElements;
     return elements.size < pacedMin ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
@@ -351,33 +351,33 @@ export class KeyElements {
 
   /** See `Elements`. */
   page(from: number, count: number): ReturnType<Elements['page']> {
-    return (this.#elements ?? noElements).page(from, count);
+    return (this.#elements() ?? noElements).page(from, count);
   }
 
   /** Makes the key anew if it was deleted beside elements that the delete had not seen. */
   revive(): void {
-    if (this.size > 0 && !this.#isShown) this.#begin();
+    if (this.size > 0 && !this.#isShown()) this.#begin();
   }
 
-  get #collection(): Collection {
+  #collection(): Collection {
     return this.#known ?? this.#head.collection;
   }
 
   /** undefined: the time of the key is over, and theirs with it. */
-  get #elements(): Elements | undefined {
-    return this.#isOver ? undefined : this.#collection.of(elementKinds[this.kind]);
+  #elements(): Elements | undefined {
+    return this.#isOver() ? undefined : this.#collection().of(elementKinds[this.kind]);
   }
 
   /**
    * Whether the key is shown, and all its elements are gone: two sides have removed them, or the
    * clocks were set back after it had expired. What comes now has no part in its expiry.
    */
-  get #isHollow(): boolean {
+  #isHollow(): boolean {
     return !this.#isNew && this.kind !== 'stream' && this.#known?.size === 0;
   }
 
-  get #isOver(): boolean {
-    return !this.#isShown && holdsCollection(this.#head.record);
+  #isOver(): boolean {
+    return !this.#isShown() && holdsCollection(this.#head.record);
   }
 
   #placeOf(name: string, isNew = false): Place {

@@ -139,10 +139,10 @@ export class UnitDelivery implements Waiter {
 
   /** What is known so far, for a client that can't be told more. */
   get uncertainty(): RedisError {
-    return this.#apart?.[0]?.uncertainty ?? uncertain(this.#holders.length, this.#needed);
+    return this.#apart?.[0]?.uncertainty ?? uncertain(this.#holders.length, this.#needed());
   }
 
-  get #needed(): number {
+  #needed(): number {
     return Math.min(this.#plan.w, this.#plan.owners.length);
   }
 
@@ -150,7 +150,7 @@ export class UnitDelivery implements Waiter {
     this.#open -= 1;
     this.#holders.push(owner);
     if (this.#apart !== undefined || !this.outcome.pending) return;
-    if (this.#holders.length < this.#needed) this.#judge();
+    if (this.#holders.length < this.#needed()) this.#judge();
     else if (this.#parts.ring.version === this.#version) this.outcome.settle();
     else this.#goApart();
   }
@@ -173,7 +173,7 @@ export class UnitDelivery implements Waiter {
 
   #judge(): void {
     if (this.#apart !== undefined) return;
-    if (this.#open + this.#holders.length < this.#needed) this.#fail();
+    if (this.#open + this.#holders.length < this.#needed()) this.#fail();
   }
 
   #goApart(): void {

@@ -113,14 +113,14 @@ class Bundle implements Asked, Waiting {
 
   waited(): void {
     const { ring, hedge } = this.#parts;
-    if (!ring.isOverdue(this.member, this.#tookMs)) this.#hedgeWait = hedge.add(this);
+    if (!ring.isOverdue(this.member, this.#tookMs())) this.#hedgeWait = hedge.add(this);
     else for (const whose of this.#whose) whose.late(this);
   }
 
   /** `answer` is borrowed, so it is copied; a request may keep parts of the copy. */
   #hear(answer: Buffer): void {
     this.#hedgeWait?.cancel();
-    this.#parts.background.observe(this.#tookMs);
+    this.#parts.background.observe(this.#tookMs());
     const codes = copied(answer);
     const codesEnd = Math.min(this.#whose.length, codes.length);
     const more = new ByteReader('an answer', codes, codesEnd, codes.length);
@@ -135,7 +135,7 @@ class Bundle implements Asked, Waiting {
     for (; at < this.#whose.length; at += 1) this.#whose[at]?.failed(this, unanswered);
   }
 
-  get #tookMs(): number {
+  #tookMs(): number {
     return this.#parts.system.clock.monotonicMs() - this.atMs;
   }
 }

@@ -99,7 +99,7 @@ export class QuorumRead implements Waiting {
     }
     if (this.#owners.includes(ring.self)) this.#askNext();
     else this.#askMore();
-    if (this.#lacksSource) this.#askNext();
+    if (this.#lacksSource()) this.#askNext();
     if (this.outcome.pending) {
       this.#hedgeWait = hedge.add(this, this.#startedAtMs);
       this.#deadlineWait = deadline.add(this, this.#startedAtMs);
@@ -163,7 +163,7 @@ export class QuorumRead implements Waiting {
     }
   }
 
-  get #lacksSource(): boolean {
+  #lacksSource(): boolean {
     return this.#source !== undefined && !this.#asked.includes(this.#source);
   }
 
@@ -171,7 +171,7 @@ export class QuorumRead implements Waiting {
   #askNext(): boolean {
     const { ring } = this.#parts;
     const member =
-      (this.#asked.length > 0 && this.#lacksSource ? this.#source : undefined) ??
+      (this.#asked.length > 0 && this.#lacksSource() ? this.#source : undefined) ??
       ring.nearest(this.#owners, this.#asked) ??
       ring.nearest(this.#fallbacks, this.#asked);
     if (member === undefined) return false;
@@ -236,7 +236,7 @@ export class QuorumRead implements Waiting {
         const sinceMs = this.#startedAtMs;
         writeBack(this.#parts, this.#place, record, behind, sinceMs).listen(settle, settle);
       }
-      const damaged = this.#knowsAll ? this.#corrupt : noMembers;
+      const damaged = this.#knowsAll() ? this.#corrupt : noMembers;
       for (const member of [...stale, ...damaged]) this.#repair(member, record, nothing);
       return;
     }
@@ -258,7 +258,7 @@ export class QuorumRead implements Waiting {
   #mend(): boolean {
     const record = this.#core.whole();
     const members = this.#corrupt.splice(0);
-    if (record === undefined || members.length === 0 || !this.#knowsAll) return false;
+    if (record === undefined || members.length === 0 || !this.#knowsAll()) return false;
     for (const member of members) {
       this.#open.push(member);
       this.#repair(member, record, () => {
@@ -270,7 +270,7 @@ export class QuorumRead implements Waiting {
     return true;
   }
 
-  get #knowsAll(): boolean {
+  #knowsAll(): boolean {
     return this.#core.complete >= soundCopiesNeeded(this.#parts, this.#place.db);
   }
 

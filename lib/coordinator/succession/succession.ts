@@ -117,7 +117,7 @@ export class Succession {
       system: ports.system,
       isRemote: () => ports.isRemote(),
       isBehind: () => ports.isBehind(),
-      isSpare: () => this.#isSpare,
+      isSpare: () => this.#isSpare(),
       countOthers: () => ports.others().length,
     });
   }
@@ -133,7 +133,7 @@ export class Succession {
    */
   get isActing(): boolean {
     this.#look();
-    return this.#isFinishing || (this.#turn === undefined && this.#isInTerm);
+    return this.#isFinishing || (this.#turn === undefined && this.#isInTerm());
   }
 
   /** Whether it runs what comes: without room on its disk, what no other owner can run. */
@@ -157,7 +157,7 @@ export class Succession {
     return this.isServing || this.#isNeeded;
   }
 
-  get #isInTerm(): boolean {
+  #isInTerm(): boolean {
     return coordinatesIn(this.#term);
   }
 
@@ -268,12 +268,12 @@ export class Succession {
     await this.#handOver(false);
   }
 
-  get #isFit(): boolean {
+  #isFit(): boolean {
     return !this.#fitness.isRelieved && this.#ports.takesWrites();
   }
 
   /** Whether all others coordinate, and can do so in its stead. */
-  get #isSpare(): boolean {
+  #isSpare(): boolean {
     const { isThere, numberOf, others, sharesKeys, terms } = this.#ports;
     const acts = (id: PeerId): boolean => isThere(id) && terms.acts(numberOf(id) ?? -1);
     return sharesKeys() && others().every(acts);
@@ -290,8 +290,8 @@ export class Succession {
       this.#ceasedAtMs = nowMs;
       this.#isFinishing = false;
       this.#isNeeded = false;
-    } else if (this.#isFit) return;
-    const isActing = this.#turn === undefined && this.#isInTerm;
+    } else if (this.#isFit()) return;
+    const isActing = this.#turn === undefined && this.#isInTerm();
     if (isActing && !this.#isStopping) void this.#beginAgain(stoodStill);
   }
 
@@ -311,7 +311,7 @@ export class Succession {
 
   /** Takes over again once it is fit for that. */
   async #return(): Promise<void> {
-    if (!this.#isFit) await this.#untilFit();
+    if (!this.#isFit()) await this.#untilFit();
     if (this.#isStopping) return;
     this.#turn = new Deferred();
     await this.#takeOver();
@@ -320,7 +320,7 @@ export class Succession {
   /** Reads go on: members ask this node where no owner of a key coordinates. */
   async #untilFit(): Promise<void> {
     this.#turn = undefined;
-    while (!this.#isStopping && !this.#isFit) await this.#pause(strayMs);
+    while (!this.#isStopping && !this.#isFit()) await this.#pause(strayMs);
   }
 
   async #takeOver(): Promise<void> {
@@ -347,7 +347,7 @@ export class Succession {
 
   async #handOver(stoodStill: boolean): Promise<void> {
     // After a standstill others may have decided on its keys.
-    if (this.#turn === undefined && this.#isInTerm && !stoodStill) {
+    if (this.#turn === undefined && this.#isInTerm() && !stoodStill) {
       this.#isFinishing = true;
       this.#isNeeded = true;
     }

@@ -68,12 +68,12 @@ export class TakeOver {
     const sent = underWay.settledBut((member, slot) => !standsIn(member, slot), timers);
     const answered = atMost(timers, finishMs, sent);
     // Members of the first release turn to this node as soon as they see it.
-    while (this.#leftMs > 0 && !this.#older.every(isSeenBy)) await pause(timers, askAgainMs);
+    while (this.#leftMs() > 0 && !this.#older().every(isSeenBy)) await pause(timers, askAgainMs);
     if (!this.#withdrawn.pending) return;
     const term = tell();
-    while (this.#leftMs > 0 && !(await this.#askAll(term))) await pause(timers, askAgainMs);
+    while (this.#leftMs() > 0 && !(await this.#askAll(term))) await pause(timers, askAgainMs);
     await answered;
-    if (this.#older.length === 0) return;
+    if (this.#older().length === 0) return;
     // They do not say when all is over that they had begun in this node's stead.
     this.isAlmostOver = true;
     await pause(timers, strayMs);
@@ -84,7 +84,7 @@ export class TakeOver {
     const { follow, others } = this.#ports;
     const silent = new Set(others());
     const there = new Set<PeerId>();
-    await tellAll(this.#ports, successionKinds.takeOver, term, this.#leftMs, (id, answer) => {
+    await tellAll(this.#ports, successionKinds.takeOver, term, this.#leftMs(), (id, answer) => {
       silent.delete(id);
       if (answer === undefined) return;
       const way = decodeWay(answer);
@@ -95,11 +95,11 @@ export class TakeOver {
     return ![...silent].some((id) => there.has(id));
   }
 
-  get #leftMs(): number {
+  #leftMs(): number {
     return this.#withdrawn.pending ? this.#endAtMs - this.#ports.system.clock.monotonicMs() : 0;
   }
 
-  get #older(): readonly PeerId[] {
+  #older(): readonly PeerId[] {
     const { isOlder, isThere, others } = this.#ports;
     return others().filter((id) => isThere(id) && isOlder(id));
   }

@@ -87,10 +87,10 @@ class BundledWrite implements Delivery, Bundled {
   }
 
   get uncertainty(): RedisError {
-    return this.#replication?.uncertainty ?? uncertain(this.#held, this.#needed);
+    return this.#replication?.uncertainty ?? uncertain(this.#held, this.#needed());
   }
 
-  get #needed(): number {
+  #needed(): number {
     return Math.min(this.#needs.w, this.#owners.length);
   }
 
@@ -136,7 +136,7 @@ class BundledWrite implements Delivery, Bundled {
     if (this.#replication !== undefined) return;
     this.#holders |= this.#bitOf(owner);
     this.#held += 1;
-    if (this.#held < this.#needed || !this.outcome.pending) return;
+    if (this.#held < this.#needed() || !this.outcome.pending) return;
     const { ring, system } = this.#parts;
     if (ring.version === this.#layout) this.outcome.settle(nothingUnseen);
     else this.#leave(system.clock.monotonicMs());

@@ -89,7 +89,7 @@ class Forwarding<T> {
     const leftMs = this.#endAtMs - system.clock.monotonicMs();
     // Its client may have gone on through another node, and later writes may have come.
     const isHeldUp = succession.stoodStillSince(this.#plan.sinceMs);
-    const member = leftMs > 0 && !isHeldUp ? this.#next : undefined;
+    const member = leftMs > 0 && !isHeldUp ? this.#next() : undefined;
     if (member === undefined) {
       if (this.#open === 0) this.#fail(this.#failure ?? this.#noCoordinator());
       return;
@@ -118,7 +118,7 @@ class Forwarding<T> {
     return this.#parts.terms.awaits(member, this.#begunAtMs);
   }
 
-  get #next(): number | undefined {
+  #next(): number | undefined {
     return this.#plan.routes().find((member) => !this.#tried.includes(member));
   }
 

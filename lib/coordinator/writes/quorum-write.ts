@@ -282,7 +282,7 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /** Another node may decide it by now, or may have decided later writes. */
-  get #isVoid(): boolean {
+  #isVoid(): boolean {
     const { succession } = this.#tools.parts;
     const hasCeased = succession.hasCeasedSince(this.#begunHereAtMs);
     return hasCeased || succession.stoodStillSince(this.#startedAtMs);
@@ -294,7 +294,7 @@ export class QuorumWrite implements WaitLimit {
     let delivery: Delivery | undefined;
     const decideAndSend = (current: Current): Decision<UpdateResult> => {
       if (this.isOver) throw new RedisError('CLUSTERDOWN the time is over');
-      if (this.#isVoid) throw new RedisError(ceased);
+      if (this.#isVoid()) throw new RedisError(ceased);
       const { record, result } = decide(current);
       const sent = record ?? (this.#plan.sendsAlways ? current.record : undefined);
       if (sent !== undefined) {
