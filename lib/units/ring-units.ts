@@ -102,11 +102,17 @@ export class RingUnits implements Units {
   }
 
   run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T> {
+    const { locator, replica, system } = this.#parts;
     const { recipient } = needs;
-    const sinceMs = this.#parts.system.clock.monotonicMs();
+    // The keys are borrowed, and the unit may begin again later.
+    const places = needs.keys.map(({ db, key }) => locator.locate(db, key));
+    const sinceMs = system.clock.monotonicMs();
     const life: Life = { sinceMs, isOver: new Deferred(), delivery: undefined, recipient };
     const answer = new Deferred<T>();
-    const deadline = deadlineOf(this.#parts, () => {
+    const isLoading = (): boolean =>
+      life.delivery === undefined &&
+      places.some((place) => replica.elements.collections.isBeingRead(place));
+    const deadline = deadlineOf(this.#parts, isLoading, () => {
       life.isOver.settle();
       answer.fail(life.delivery?.uncertainty ?? late());
     });
@@ -127,20 +133,20 @@ export class RingUnits implements Units {
       else answer.follow(elsewhere);
     };
     const attempt = (): void =>
-      outcomeOf(() => this.#begin(needs, life, deadline, body), settle, fail);
+      outcomeOf(() => this.#begin(needs, places, life, deadline, body), settle, fail);
     attempt();
     return answer;
   }
 
   #begin<T>(
-    { keys, r, w }: UnitNeeds,
+    { r, w }: UnitNeeds,
+    places: readonly Place[],
     life: Life,
     { advance, awaits, renew }: Deadline,
     body: (unit: Unit) => T,
   ): Later<T> {
     const { locator, settings, system, ring, underWay, decisions, succession } = this.#parts;
     let loan: Loan | undefined;
-    const places = keys.map(({ db, key }) => locator.locate(db, key));
     let voids: VoidRuns | undefined;
     let isAgain = false;
     let isHeldUp = false;

@@ -15,6 +15,8 @@ const manyRecords = 100;
  * same keys. The node that has sent it waits for four.
  */
 const queueRounds = 2;
+/** The same for a key whose elements are being read from the disk: millions take seconds. */
+const loadRounds = 2.5;
 
 /** The deadline of a unit. */
 export interface Deadline extends Timer {
@@ -26,13 +28,21 @@ export interface Deadline extends Timer {
   advance(): void;
 }
 
+/** `isLoading`: whether the unit waits for elements that are being read. */
 export function deadlineOf(
   parts: Pick<Parts, 'deadline' | 'settings' | 'system'>,
-  expire: () => void,
+  isLoading: () => boolean,
+  end: () => void,
 ): Deadline {
   const { system, settings } = parts;
   const { clock } = system;
   const sinceMs = clock.monotonicMs();
+  const isWithin = (rounds: number): boolean =>
+    clock.monotonicMs() - sinceMs < rounds * settings().timeoutMs;
+  const expire = (): void => {
+    if (isWithin(loadRounds) && isLoading()) renew(0);
+    else end();
+  };
   let timer: Timer = atDeadline(parts, 0, expire);
   const renew = (recordCount: number): void => {
     timer.cancel();
@@ -45,7 +55,7 @@ export function deadlineOf(
     cancel: () => timer.cancel(),
     renew,
     advance: () => {
-      if (clock.monotonicMs() - sinceMs < queueRounds * settings().timeoutMs) renew(0);
+      if (isWithin(queueRounds)) renew(0);
     },
     awaits: (answers, keyCount) => {
       timer.cancel();

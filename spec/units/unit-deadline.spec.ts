@@ -6,8 +6,11 @@ import { ManualTime } from '../support/manual-time.ts';
 
 const timeoutMs = 1000;
 
-/** When a unit runs out of time that decides on so many records 900 ms after it came. */
-async function endsAtMs(recordCount: number): Promise<number> {
+/**
+ * When a unit runs out of time that decides on so many records 900 ms after it came, or never.
+ * `loadMs`: for how long its elements are being read.
+ */
+async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<number> {
   const time = new ManualTime();
   const system = time.system();
   const sinceMs = time.monotonicMs();
@@ -17,11 +20,12 @@ async function endsAtMs(recordCount: number): Promise<number> {
     settings: () => ({ timeoutMs }),
     deadline: new DelayLine(system, () => timeoutMs),
   };
-  const deadline = deadlineOf(parts as unknown as Parts, () => {
+  const isLoading = (): boolean => time.monotonicMs() - sinceMs < loadMs;
+  const deadline = deadlineOf(parts as unknown as Parts, isLoading, () => {
     endedAtMs = time.monotonicMs() - sinceMs;
   });
   await time.advance(900);
-  deadline.renew(recordCount);
+  if (recordCount !== 'never') deadline.renew(recordCount);
   for (let ms = 0; endedAtMs === 0 && ms < 20_000; ms += 50) await time.advance(50);
   return endedAtMs;
 }
@@ -33,5 +37,11 @@ describe('the time of a unit of work', () => {
 
   it('is longer by a millisecond for each of many records that it stores', async () => {
     expect(await endsAtMs(5000)).to.be.within(6900, 7000);
+  });
+
+  it('begins anew while its elements are being read, but ends before its sender gives up', async () => {
+    expect(await endsAtMs('never')).to.be.within(1000, 1100);
+    expect(await endsAtMs('never', 1500)).to.be.within(2000, 2200);
+    expect(await endsAtMs('never', 60_000)).to.be.within(3000, 3300);
   });
 });

@@ -54,6 +54,10 @@ export class Collections {
     return this.#held.get(id)?.collection.size ?? 0;
   }
 
+  isBeingRead({ id }: Place): boolean {
+    return this.#readings.has(id);
+  }
+
   /** Nothing is held or being read. */
   get isIdle(): boolean {
     return this.#held.count + this.#readings.size === 0;
