@@ -14,18 +14,19 @@
  *
  * Replies are nested at most `replyDepthMax` deep, so that no input can overflow the stack.
  */
+
 import { AssertionFailure } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
+import { longMin } from '../base/long-turns.ts';
 import {
   DecimalReply,
   DoubleReply,
   ErrorReply,
   GroupedReply,
-  longMin,
   MapReply,
   noReply,
   nullArray,

@@ -209,6 +209,3 @@ export class NoReply {
   }
 }
 export const noReply = new NoReply();
-
-/** So many items of a reply take long enough for signs of life while it is made and sent. */
-export const longMin = 10_000;

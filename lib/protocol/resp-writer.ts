@@ -7,6 +7,7 @@
  * gets in one turn lie side by side, so they leave as one chunk, in one socket write; ten thousand
  * idle connections hold nothing; and nothing is allocated per reply.
  */
+
 import {
   borrowedBytesMax,
   copyInto,
@@ -19,7 +20,8 @@ import {
 } from '../base/bytes.ts';
 import { decimalText, doubleText } from '../base/double-text.ts';
 import { nothing } from '../base/later.ts';
-import { Bulk, longMin, type MapReply, ok, queued, type Reply } from './reply.ts';
+import { longMin } from '../base/long-turns.ts';
+import { Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
 
 export type Protocol = 2 | 3;
 

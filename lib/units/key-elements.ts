@@ -6,8 +6,10 @@
  * Names and values are bytes as text (`mapKey`). The first element makes the key, the last one
  * takes it along, with its expiry.
  */
+
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
+import { longMin } from '../base/long-turns.ts';
 import {
   type Dot,
   plainSibling,
@@ -64,8 +66,6 @@ export interface KeyCopy {
   readonly elements: ElementsCopy;
 }
 
-/** To go through fewer takes no time that another member could notice. */
-const pacedMin = 1000;
 const noElements = new Elements();
 const noFill: Dot = { actor: 0, stamp: 1 };
 
@@ -333,13 +333,13 @@ export class KeyElements {
   /** In the order in which they came, as far as that is known. */
   [Symbol.iterator](): IterableIterator<Element> {
     const elements = this.#elements() ?? noElements;
-    return elements.size < pacedMin ? elements[Symbol.iterator]() : this.#paced(elements);
+    return elements.size < longMin ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
   /** As `Ranked.range`, for a loop that may be long. */
   range(order: Order, from: number, to: number, reverse = false): IterableIterator<Element> {
     const elements = this.ranked(order).range(from, to, reverse);
-    return to - from < pacedMin ? elements : this.#paced(elements);
+    return to - from < longMin ? elements : this.#paced(elements);
   }
 
   *#paced(elements: Iterable<Element>): IterableIterator<Element> {

@@ -2,9 +2,11 @@
  * What units of a ring have decided, on its way: into the storage of this node, and to all owners
  * of the keys. Readers wait until W nodes hold what they are shown.
  */
+
 import { RedisError } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { foundOf } from '../base/lists.ts';
+import { longMin } from '../base/long-turns.ts';
 import { decodeRecord, encodeRecord } from '../causal/record-codec.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
@@ -52,9 +54,6 @@ interface Unheld {
 
 /** W nodes cannot hold the unit until a node that has just been let in has come up. */
 export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
-
-/** From so many on, each is a sign of life. */
-const manyRecords = 1000;
 
 export class UnitCommits {
   readonly #parts: CommitParts;
@@ -157,7 +156,7 @@ export class UnitCommits {
     const { ring, replica } = this.#parts;
     const wanted = this.#wantedFor(first.place, w);
     const records = changed.map(({ place, record }, at) => {
-      if (at >= manyRecords) this.#parts.succession.goesOn();
+      if (at >= longMin) this.#parts.succession.goesOn();
       return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
     });
     const owners = ring.ownersOf(first.place.slot);

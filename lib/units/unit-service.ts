@@ -1,7 +1,9 @@
 /** What this node does for units of work that run at other members: it lends keys, and stores. */
+
 import { emptyBytes, own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../base/later.ts';
+import { longBytesMin } from '../base/long-turns.ts';
 import { decodeRecord } from '../causal/record-codec.ts';
 import { refuseStale } from '../coordinator/common/heads.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
@@ -23,8 +25,6 @@ type ServiceParts = AskingParts & Pick<Parts, 'replica' | 'succession' | 'underW
 /** How often the call of a waiting client is repeated if it is lost, as with a broken link. */
 const callsAgain = 3;
 const callAgainMs = 100;
-/** A longer commit may have so many records that it takes signs of life. */
-const longBytes = 100_000;
 
 export interface UnitServicePorts extends LoanPorts {
   /** The clients of this node that wait, and those of all nodes that wait for its keys. */
@@ -153,7 +153,7 @@ export class UnitService {
 
   #store(from: PeerId, body: Buffer): Later<Buffer> {
     const { ring, replica, succession } = this.#parts;
-    const goesOn = body.length < longBytes ? nothing : () => succession.goesOn();
+    const goesOn = body.length < longBytesMin ? nothing : () => succession.goesOn();
     const { loan, records } = decodeCommit(body, goesOn);
     for (const request of records) {
       refuseStale(request, ring.version);

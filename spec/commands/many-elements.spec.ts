@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { ByteReader } from '../../lib/base/byte-reader.ts';
+import { longMin } from '../../lib/base/long-turns.ts';
 import type { Call } from '../../lib/commands/command.ts';
 import { copiedMax, cratedMax, storeElements } from '../../lib/commands/elements.ts';
 import { setEvent } from '../../lib/commands/notifier.ts';
 import { Coordination } from '../../lib/node/coordination.ts';
-import { longMin, PairsReply, type Reply } from '../../lib/protocol/reply.ts';
+import { PairsReply, type Reply } from '../../lib/protocol/reply.ts';
 import { encodeReply, readReply } from '../../lib/protocol/reply-codec.ts';
 import { OutputPages, ReplyWriter } from '../../lib/protocol/resp-writer.ts';
 import { dumped } from '../../lib/rdb/dump.ts';

@@ -2,11 +2,13 @@
  * GEORADIUS, GEOSEARCH and their like: the members of a sorted set whose scores are positions
  * within a shape. The grid cells over the shape are ranges of scores.
  */
+
 import { fromMapKey } from '../../base/bytes.ts';
 import { fixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
+import { longMin } from '../../base/long-turns.ts';
 import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import { DecimalReply, longMin, type Reply } from '../../protocol/reply.ts';
+import { DecimalReply, type Reply } from '../../protocol/reply.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
 import { argument, firstTwoKeys } from '../arguments.ts';
 import type { Call, Handler, KeyWord } from '../command.ts';

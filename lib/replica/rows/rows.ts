@@ -2,9 +2,11 @@
  * Finds the newest row of a key, in the overlay, the cache or the storage, and replaces it. Each
  * use of a row is one step in the key's order, within one turn.
  */
+
 import { copied, emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
+import { longMin } from '../../base/long-turns.ts';
 import { headPlaceOf, type Place } from '../../records/place.ts';
 import type { Change, TallyChange } from '../../storage/batch-row.ts';
 import type { Put } from '../../storage/storage.ts';
@@ -203,7 +205,7 @@ export class Rows implements RowSink<Pending> {
     if (place === undefined) return body(held);
     // A Later that `use` returns keeps the key until it has settled, and is its own answer.
     const take = (row: Buffer | undefined): Later<T> => {
-      if (held.size >= manyRows) this.goesOn();
+      if (held.size >= longMin) this.goesOn();
       held.set(place.id, row === undefined ? emptyBytes : copied(row));
       const next = (): Later<T> => this.#hold(places, held, body, goesOn);
       // Each key in memory goes deeper into the stack.
@@ -290,7 +292,7 @@ export class Rows implements RowSink<Pending> {
   /** The same for several keys: all of them are committed, or none. */
   writeAll({ writes, changes, tallies }: RowBatch): Later<void> {
     if (writes.length === 0) return undefined;
-    const goesOn = writes.length < manyRows ? nothing : this.goesOn;
+    const goesOn = writes.length < longMin ? nothing : this.goesOn;
     const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
       goesOn();
       if (isNew) this.#comes(place);
@@ -397,8 +399,6 @@ export class Rows implements RowSink<Pending> {
     });
   }
 }
-
-const manyRows = 1000;
 
 /** Keys that are taken in one go. */
 const depthMax = 100;
