@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type RedynamoNode, start } from '../../lib/index.ts';
 import { RawClient } from '../support/raw-client.ts';
+import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
 import { temporaryDirectory } from '../support/server-process.ts';
 
@@ -60,12 +61,23 @@ async function expectCrates(client: RawClient, prefix: string): Promise<void> {
   expect(await client.command('ZRANGE', `${prefix}:sorted`, '0', '-1')).to.deep.equal(sorted);
 }
 
+/** Elements that were taken for a client, and not known to have got there, go back. */
+async function expectParcels(client: RawClient, prefix: string): Promise<void> {
+  const [sorted, list] = [`${prefix}:sorted`, `${prefix}:list`];
+  const areBack = async (): Promise<boolean> =>
+    (await client.command('ZCARD', sorted)) === 1 && (await client.command('LLEN', list)) === 2;
+  await until('the elements are back', areBack);
+  expect(await client.command('ZSCORE', sorted, 'taken')).to.equal('2.5');
+  expect(await client.command('LRANGE', list, '0', '-1')).to.deep.equal(['taken', 'left']);
+}
+
 /** By the name of the folder; the others hold strings. */
 const contents: Readonly<Record<string, typeof expectStrings>> = {
   collections: expectCollections,
   crates: expectCrates,
+  parcels: expectParcels,
 };
-const keysOf: Readonly<Record<string, number>> = { collections: 8, crates: 2 };
+const keysOf: Readonly<Record<string, number>> = { collections: 8, crates: 2, parcels: 2 };
 
 describe('the data of an earlier release', () => {
   let node: RedynamoNode | undefined;
@@ -83,7 +95,7 @@ describe('the data of an earlier release', () => {
       it(`is all there: ${name}, ${end}`, async () => {
         const dir = temporaryDirectory();
         cpSync(join(fixtures, name, end), dir, { recursive: true });
-        node = await start({ port: 0, bind: '127.0.0.1', dir });
+        node = await start({ port: 0, bind: '127.0.0.1', dir, 'request-timeout-ms': 250 });
         const client = await RawClient.connect(node.port);
         const expectAll = contents[name] ?? expectStrings;
         for (const prefix of prefixes) await expectAll(client, prefix);
