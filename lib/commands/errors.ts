@@ -30,6 +30,17 @@ export function wrongArgumentCount(command: string): string {
   return `ERR wrong number of arguments for '${command}' command`;
 }
 
+const noReplicas = 'there are no replicas: in a ring each key has N copies';
+
+/** Why a command of Redis is not here. Clients know by "unknown command" to do without it. */
+const leftOut: ReadonlyMap<string, string> = new Map([
+  ['swapdb', 'databases cannot be swapped: each stored key has the number of its own'],
+  ['migrate', 'use DUMP and RESTORE'],
+  ['failover', noReplicas],
+  ['psync', noReplicas],
+  ['sync', noReplicas],
+]);
+
 /** Each argument in quotes with a space behind it, so the text ends in a space, as in Redis. */
 export function unknownCommand(args: readonly Buffer[]): string {
   let quoted = '';
@@ -40,7 +51,10 @@ export function unknownCommand(args: readonly Buffer[]): string {
     quoted += `'${shown}' `;
     quotedBytes += shown.length + 3;
   }
-  return `ERR unknown command '${cut(args[0])}', with args beginning with: ${quoted}`;
+  const name = cut(args[0]);
+  const reason = leftOut.get(name.toLowerCase());
+  const text = `ERR unknown command '${name}', with args beginning with: ${quoted}`;
+  return reason === undefined ? text : `${text}(${reason})`;
 }
 
 export function unknownSubcommand(parent: string, subcommand: Buffer | undefined): string {

@@ -202,4 +202,9 @@ describe('server commands', () => {
       expect(frame.now(frame.connect(), line)).to.match(/^-ERR unknown command/);
     });
   }
+
+  it('says why it does not know SWAPDB', () => {
+    const frame = new Frame();
+    expect(frame.now(frame.connect(), 'SWAPDB 0 1')).to.contain('(databases cannot be swapped: ');
+  });
 });
