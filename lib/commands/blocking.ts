@@ -13,6 +13,16 @@ import { countedKeys } from './command-index.ts';
 import { type Alone, aloneOfCounted, isNothing, popsFromFirst } from './key-by-key.ts';
 import type { Session } from './session.ts';
 
+/**
+ * A try was refused, because a key holds something else or a group is gone. Answers the error that
+ * ends the wait; undefined: it goes on.
+ */
+export type EndOfWait = (
+  refusal: RedisError,
+  call: Call,
+  args: readonly Buffer[],
+) => Promise<RedisError | undefined>;
+
 export interface Blocking {
   /** A unit of work; answers null or the null array if there is nothing. */
   readonly attempt: Handler;
@@ -27,11 +37,8 @@ export interface Blocking {
   readonly takenFrom?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
   /** An element is for one client of each line (units/waiting-room.ts). */
   readonly lineOf?: (args: readonly Buffer[]) => string;
-  /**
-   * A key that holds something else ends the wait: it needs a group there, or moves what it takes
-   * to another key. Left out: it waits until the key holds what it can take.
-   */
-  readonly needsType?: true;
+  /** Left out: it waits on until a key holds what it can take. */
+  readonly endOf?: EndOfWait;
   /**
    * What it has taken goes back if the answer is lost (units/parcels.ts), so it is tried again.
    */
@@ -133,10 +140,16 @@ async function tryAgain(
     return await command.attempt(call, args);
   } catch (error) {
     if (isPassing(call, command, error)) return undefined;
-    if (command.needsType || codeOf(error) !== 'WRONGTYPE') throw error;
-    return tryEach(call, command, args);
+    if (!(error instanceof RedisError && ofOtherKeys.has(codeOf(error)))) throw error;
+    if (command.endOf === undefined) return tryEach(call, command, args);
+    const end = await command.endOf(error, call, args).catch(() => error);
+    if (end !== undefined) throw end;
+    return null;
   }
 }
+
+/** Errors of a try whose keys are no longer what they were when the client began to wait. */
+const ofOtherKeys: ReadonlySet<string | undefined> = new Set(['WRONGTYPE', 'NOGROUP']);
 
 /** One of the keys holds something else by now. That must not hide what the others have. */
 async function tryEach(

@@ -2,7 +2,6 @@
  * Loops of a command over very many elements. Their steps are signs of life (`Ports.goesOn`), so
  * that the other members of a ring do not take this node for down.
  */
-
 import { longMin } from '../base/long-turns.ts';
 import type { Element } from '../collections/ordering.ts';
 import type { Ranked } from '../collections/ranked.ts';

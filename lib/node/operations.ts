@@ -3,7 +3,6 @@
  * which is faster and the same to the commands above; the ring takes over the moment another member
  * is let in, and gives back when the last other has left.
  */
-
 import { nothing } from '../base/later.ts';
 import { isAwaited } from '../commands/stream/stream-elements.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
@@ -85,6 +84,7 @@ export class Operations {
     watched.onEnd = (head, kind) => {
       if (kind === elementKinds.stream) room.grown(head.id);
     };
+    watched.onFlush = () => room.changedAll();
     this.parcels = new Parcels(parts, () => this.units);
     const { parcels, waits } = this;
     const settled = (places: readonly Place[]) => writes.settled(places);

@@ -14,7 +14,6 @@
  *
  * Replies are nested at most `replyDepthMax` deep, so that no input can overflow the stack.
  */
-
 import { AssertionFailure } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';

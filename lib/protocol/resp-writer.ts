@@ -7,7 +7,6 @@
  * gets in one turn lie side by side, so they leave as one chunk, in one socket write; ten thousand
  * idle connections hold nothing; and nothing is allocated per reply.
  */
-
 import {
   borrowedBytesMax,
   copyInto,

@@ -18,6 +18,8 @@ export interface FlushesOptions {
   readonly databases: number;
   /** The highest stamp that anything stored here may have. */
   readonly newest: () => Stamp;
+  /** Called in the turn in which a flush comes into force. */
+  readonly onFlush: () => void;
   readonly follower: RecordFollower | undefined;
   readonly slotCounts: SlotCounts | undefined;
 }
@@ -57,6 +59,7 @@ export class Flushes {
     if (raised.length === 0) return this.#underWay;
     const stamps = this.#inForce.raise(raised, stamp);
     this.#inForce = stamps;
+    this.#options.onFlush();
     const resets = raised.flatMap((db) => [
       { index: tallyLive(db), reset: true } as const,
       { index: tallyExpiring(db), reset: true } as const,

@@ -103,6 +103,7 @@ export class Replica {
     this.peerStamps = new PeerStamps(system, clock);
     const newest = (): Stamp => this.peerStamps.newest;
     this.#flushes = new Flushes(store, system, clock, {
+      onFlush: () => this.elements.onFlush(),
       databases,
       newest,
       follower,

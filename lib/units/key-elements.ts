@@ -6,7 +6,6 @@
  * Names and values are bytes as text (`mapKey`). The first element makes the key, the last one
  * takes it along, with its expiry.
  */
-
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
 import { longMin } from '../base/long-turns.ts';

@@ -2,7 +2,6 @@
  * What units of a ring have decided, on its way: into the storage of this node, and to all owners
  * of the keys. Readers wait until W nodes hold what they are shown.
  */
-
 import { RedisError } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { foundOf } from '../base/lists.ts';

@@ -1,5 +1,4 @@
 /** What this node does for units of work that run at other members: it lends keys, and stores. */
-
 import { emptyBytes, own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../base/later.ts';

@@ -68,6 +68,11 @@ export class WaitingRoom {
     this.#grown.set(key, (this.#grown.get(key) ?? 0) + count);
   }
 
+  /** Any key may have changed. */
+  changedAll(): void {
+    for (const key of this.#waiting.keys()) this.grown(key, Number.POSITIVE_INFINITY);
+  }
+
   #callAll(): void {
     const grown = this.#grown;
     this.#grown = new Map();

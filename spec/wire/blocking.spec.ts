@@ -156,6 +156,19 @@ describe('a client that waits at a node alone', () => {
     waiting.disconnect();
   });
 
+  it('waits on to move an item while its source holds something else', async () => {
+    const node = ring().node(0);
+    const { client } = node;
+    const waiting = node.connect();
+    const answer = waiting.blmove('from', 'to', 'LEFT', 'LEFT', 0).catch(String);
+    await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+    await client.zadd('from', 1, 'member');
+    await client.del('from');
+    await client.rpush('from', 'item');
+    expect(await answer).to.equal('item');
+    waiting.disconnect();
+  });
+
   it('is served though others wait longer for another type', async () => {
     const node = ring().node(0);
     const { client } = node;

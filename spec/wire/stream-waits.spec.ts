@@ -77,11 +77,14 @@ describe('clients that wait for a stream', () => {
     }
   });
 
+  const noKey = 'UNBLOCKED the stream key no longer exists';
+  const noGroup = 'NOGROUP the consumer group this client was blocked on no longer exists';
   const endings: readonly [string, string, ...string[]][] = [
-    ['NOGROUP', 'DEL', 's'],
-    ['NOGROUP', 'XGROUP', 'DESTROY', 's', 'g'],
-    ['NOGROUP', 'RENAME', 'other', 's'],
-    ['WRONGTYPE', 'SET', 's', 'text'],
+    [noKey, 'DEL', 's'],
+    [noKey, 'SET', 's', 'text'],
+    [noKey, 'FLUSHDB'],
+    [noGroup, 'XGROUP', 'DESTROY', 's', 'g'],
+    [noGroup, 'RENAME', 'other', 's'],
   ];
   for (const [error, name, ...args] of endings) {
     it(`of a group are told by ${name} that it is gone, all of them`, async () => {

@@ -2,7 +2,6 @@
  * GEORADIUS, GEOSEARCH and their like: the members of a sorted set whose scores are positions
  * within a shape. The grid cells over the shape are ranges of scores.
  */
-
 import { fromMapKey } from '../../base/bytes.ts';
 import { fixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';

@@ -1,7 +1,14 @@
 /** The blocking commands on lists: they wait until a list has an item. */
 import { nullArray } from '../../protocol/reply.ts';
-import { firstKey } from '../arguments.ts';
-import { blocking, popsFromCountedKeys, popsFromKeys, timeoutAtEnd } from '../blocking.ts';
+import { elementsIn, glance } from '../access.ts';
+import { argument, firstKey } from '../arguments.ts';
+import {
+  blocking,
+  type EndOfWait,
+  popsFromCountedKeys,
+  popsFromKeys,
+  timeoutAtEnd,
+} from '../blocking.ts';
 import type { Command, Handler } from '../command.ts';
 import { bulksOf, checked } from '../elements.ts';
 import { allButLast, firstTwoArguments } from '../key-positions.ts';
@@ -28,6 +35,14 @@ const blmpop = checked(
   }),
 );
 
+/** A target that holds something else ends the wait; such a source may become a list again. */
+const endOfMove: EndOfWait = async (refusal, call, args) => {
+  const source = await glance(call, argument(args, 1));
+  const target = await glance(call, argument(args, 2));
+  const hasNoPlace = target !== undefined && elementsIn(target) !== 'list';
+  return elementsIn(source) === 'list' && hasNoPlace ? refusal : undefined;
+};
+
 /** BLMOVE and BRPOPLPUSH; `endsOf` names the ends of source and target. */
 function moveAnd(endsOf: EndsOf): Handler {
   const waits = blocking({
@@ -38,7 +53,7 @@ function moveAnd(endsOf: EndsOf): Handler {
     nothing: nullArray,
     lineOf: () => line,
     takenFrom: (_, args) => args[1],
-    needsType: true,
+    endOf: endOfMove,
   });
   return checked((args) => void endsOf(args), waits);
 }

@@ -6,8 +6,9 @@ import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { unwrapped } from '../../base/later.ts';
 import { GroupedReply, nullArray, type Reply } from '../../protocol/reply.ts';
+import { elementsIn, glance } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
-import { blocking } from '../blocking.ts';
+import { blocking, type EndOfWait } from '../blocking.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { together } from '../elements.ts';
 import { noteWrite } from '../key-notes.ts';
@@ -182,10 +183,17 @@ function reads(forGroup: boolean): Handler {
   // Each group gets every entry.
   const lineOf = (args: readonly Buffer[]): string =>
     `group ${readReading(args, true).reader?.group}`;
-  return blocking(
-    forGroup ? { ...waiting, takenFrom: firstKeyOf, lineOf, needsType: true } : waiting,
-  );
+  return blocking(forGroup ? { ...waiting, takenFrom: firstKeyOf, lineOf, endOf } : waiting);
 }
+
+/** A consumer is told whether a stream has gone while it waited, or only its group. */
+const endOf: EndOfWait = async (_, call, args) => {
+  for (const key of readReading(args, true).keys) {
+    if (elementsIn(await glance(call, key)) === 'stream') continue;
+    return new RedisError('UNBLOCKED the stream key no longer exists');
+  }
+  return new RedisError('NOGROUP the consumer group this client was blocked on no longer exists');
+};
 
 /** `... STREAMS key [key ...] id [id ...]` for one of the streams. */
 function streamAlone(

@@ -1,5 +1,4 @@
 /** BITFIELD: several integers within one string are read and changed together. */
-
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';

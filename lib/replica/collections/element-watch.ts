@@ -41,6 +41,8 @@ export class ElementWatch {
   onFill: (head: Place) => void = nothing;
   /** The same for a key that has lost all of them at once; `kind`: of what they were. */
   onEnd: (head: Place, kind: number) => void = nothing;
+  /** The same for a database that has lost all its keys. */
+  onFlush: () => void = nothing;
   readonly #options: ElementWatchOptions;
   /** Keys that were deleted or replaced, and have lost elements. */
   readonly #emptied = new Map<string, Place>();

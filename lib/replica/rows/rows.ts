@@ -2,7 +2,6 @@
  * Finds the newest row of a key, in the overlay, the cache or the storage, and replaces it. Each
  * use of a row is one step in the key's order, within one turn.
  */
-
 import { copied, emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
