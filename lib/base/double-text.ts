@@ -7,8 +7,7 @@ const tieDigits = 30;
 
 /** `%.17g`, by which Redis prints a double: enough digits for every one. */
 export function doubleText(value: number): string {
-  const isPlain = Number.isSafeInteger(value) && !Object.is(value, -0);
-  return isPlain ? `${value}` : general(value, 17);
+  return general(value, 17);
 }
 
 /** `%.17f` without the zeros at the end. */
@@ -27,6 +26,8 @@ export function infiniteText(value: number): string {
 export function general(value: number, digits: number, isWhole = false): string {
   if (!Number.isFinite(value)) return infiniteText(value);
   const places = digits === 0 ? 1 : digits;
+  const isPlain = Number.isSafeInteger(value) && Math.abs(value) < 10 ** places;
+  if (isPlain && !isWhole && !Object.is(value, -0)) return `${value}`;
   const scientific = exponential(value, places - 1);
   const exponent = Number(scientific.slice(scientific.indexOf('e') + 1));
   const text =

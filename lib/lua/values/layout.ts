@@ -13,33 +13,50 @@ interface Held {
   get(key: Value): Value;
 }
 
+/** Stands in for a table of which no key has been cleared. */
+const noneCleared: Held = { get: (key) => (key === undefined ? undefined : true) };
+
 export class Layout {
   /** Keys up to this number lie in the array. */
   slots: number;
   /** By node; undefined: free. A key that was cleared stays until its node is needed. */
   keys: Value[];
-  #places = new Map<Value, number>();
+  /** The nodes by their keys; made when a key is looked for, which a traversal does not do. */
+  #places: Map<Value, number> | undefined;
   /** Nodes from here on are taken. */
   #free: number;
 
-  constructor(slots: number, nodes: number) {
+  /** `entries`: the keys so far, in the order in which they came; none has been cleared. */
+  constructor(slots: number, nodes: number, entries: readonly Value[]) {
     this.slots = slots;
     this.keys = nodesFor(nodes);
     this.#free = this.keys.length;
+    for (const key of entries) this.#add(key, noneCleared);
   }
 
   /** The node of a key; -1: it has none. */
   placeOf(key: Value): number {
+    if (this.#places === undefined) {
+      this.#places = new Map();
+      for (const [node, known] of this.keys.entries()) {
+        if (known !== undefined) this.#places.set(known, node);
+      }
+    }
     return this.#places.get(key) ?? -1;
   }
 
   /** A key that the table has not had, or has cleared. */
   insert(key: Value, held: Held): void {
-    if (this.#places.has(key) || this.#isSlot(key)) return;
+    if (!this.#isSlot(key) && this.placeOf(key) < 0) this.#add(key, held);
+  }
+
+  /** A key that has no node. */
+  #add(key: Value, held: Held): void {
+    if (this.#isSlot(key)) return;
     const main = mainNode(key, this.keys.length);
     const holder = this.keys[main];
     if (this.keys.length > 0 && held.get(holder) === undefined) {
-      if (holder !== undefined) this.#places.delete(holder);
+      if (holder !== undefined) this.#places?.delete(holder);
       this.#put(key, main);
       return;
     }
@@ -58,7 +75,7 @@ export class Layout {
 
   #put(key: Value, node: number): void {
     this.keys[node] = key;
-    this.#places.set(key, node);
+    this.#places?.set(key, node);
   }
 
   #takeFree(): number {
@@ -78,11 +95,9 @@ export class Layout {
     const all = [...items, ...entries, key];
     this.slots = slotsFor(all.filter(isIndex));
     this.keys = nodesFor(all.filter((known) => !this.#isSlot(known)).length);
-    this.#places = new Map();
+    this.#places = undefined;
     this.#free = this.keys.length;
-    for (const item of items) this.insert(item, held);
-    for (const entry of entries.reverse()) this.insert(entry, held);
-    this.insert(key, held);
+    for (const known of [...items, ...entries.reverse(), key]) this.#add(known, noneCleared);
   }
 }
 
@@ -93,7 +108,7 @@ export function isIndex(key: Value): key is number {
 
 function nodesFor(count: number): Value[] {
   const length = count === 0 ? 0 : 2 ** Math.ceil(Math.log2(count));
-  return Array.from({ length }, () => undefined);
+  return new Array<Value>(length).fill(undefined);
 }
 
 /** The largest power of two of which more than half would be in use. */

@@ -213,8 +213,7 @@ export class Table {
 
   #layOut(): Layout {
     if (this.#layout === undefined) {
-      this.#layout = new Layout(this.#slots, this.#nodes);
-      for (const key of this.keys) this.#layout.insert(key, this);
+      this.#layout = new Layout(this.#slots, this.#nodes, this.keys);
       this.#slots = 0;
     }
     return this.#layout;
