@@ -204,7 +204,7 @@ export function readU32(source: Buffer, offset: number): number {
   return bits >>> 0;
 }
 
-export function byteAt(source: Buffer, offset: number): number {
+export function byteAt(source: Uint8Array, offset: number): number {
   return source[offset] as number;
 }
 

@@ -2,15 +2,21 @@
  * How many different elements a sketch has seen, from its registers. The formula is that of Redis:
  * O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (arXiv 1702.01284).
  */
+import { byteAt } from '../../base/bytes.ts';
 import { registerCount } from './sparse.ts';
 
 /** The highest rank less one: bits of the hash beyond the register's index. */
 const rankBits = 50;
+/** What the six bits of a register can say. */
+const ranksMax = 64;
 const alpha = 0.7213475204444817;
 
 export function estimated(registers: Uint8Array): number {
-  const counts = new Array<number>(rankBits + 2).fill(0);
-  for (const rank of registers) counts[rank] = (counts[rank] ?? 0) + 1;
+  const counts = new Int32Array(ranksMax);
+  for (let at = 0; at < registerCount; at += 1) {
+    const rank = byteAt(registers, at);
+    counts[rank] = (counts[rank] ?? 0) + 1;
+  }
   const share = (rank: number): number => (counts[rank] ?? 0) / registerCount;
   let sum = registerCount * tau(1 - share(rankBits + 1));
   for (let rank = rankBits; rank >= 1; rank -= 1) sum = (sum + (counts[rank] ?? 0)) * 0.5;

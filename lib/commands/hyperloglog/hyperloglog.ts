@@ -3,6 +3,7 @@
  * Redis it does not keep the count in the string, because a read that writes would compete with
  * writes of other nodes.
  */
+import { byteAt } from '../../base/bytes.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { lookUp, lookUpToWrite, update } from '../access.ts';
@@ -48,9 +49,9 @@ function sketchesAt(call: Call, keys: readonly Buffer[]): Later<readonly Sketch[
 /** The highest rank of each register. */
 function merged(sketches: readonly Sketch[]): Uint8Array {
   const registers = new Uint8Array(registerCount);
-  for (const sketch of sketches) {
-    for (const [at, rank] of sketch.registers.entries()) {
-      if (rank > (registers[at] ?? 0)) registers[at] = rank;
+  for (const { registers: ranks } of sketches) {
+    for (let at = 0; at < registerCount; at += 1) {
+      registers[at] = Math.max(byteAt(registers, at), byteAt(ranks, at));
     }
   }
   return registers;
@@ -69,8 +70,8 @@ const pfmerge: Handler = (call, args) => {
     return after(lookUpToWrite(call, key), (shown) => {
       const target = sketchOf(call, shown?.bytes);
       if (sketches.some(({ isDense }) => isDense)) target.makeDense();
-      for (const [register, rank] of registers.entries()) {
-        if (rank > 0) target.raise(register, rank);
+      for (let at = 0; at < registerCount; at += 1) {
+        if (registers[at] !== 0) target.raise(at, byteAt(registers, at));
       }
       return store(call, key, target, ok);
     });

@@ -6,6 +6,7 @@
  * Registers lie in runs (`sparse.ts`) until those get too long, then each in 6 bits, the lowest
  * ones first.
  */
+import { byteAt } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { observed } from './element-hash.ts';
 import { estimated } from './estimate.ts';
@@ -84,7 +85,7 @@ export class Sketch {
     const dense = Buffer.alloc(denseBytes);
     this.#bytes.copy(dense, 0, 0, headerBytes);
     dense[magic.length] = encodings.dense;
-    for (const [register, rank] of registers.entries()) raiseDense(dense, register, rank);
+    for (let at = 0; at < registerCount; at += 1) raiseDense(dense, at, byteAt(registers, at));
     this.#bytes = dense;
   }
 
@@ -104,7 +105,9 @@ function isSketch(bytes: Buffer): boolean {
 }
 
 function denseRanks(bytes: Buffer): Uint8Array {
-  return Uint8Array.from({ length: registerCount }, (_, register) => denseRank(bytes, register));
+  const ranks = new Uint8Array(registerCount);
+  for (let at = 0; at < registerCount; at += 1) ranks[at] = denseRank(bytes, at);
+  return ranks;
 }
 
 function denseRank(bytes: Buffer, register: number): number {

@@ -45,7 +45,7 @@ export function expanded(runs: Buffer): Uint8Array | undefined {
   for (let at = 0; at < runs.length; ) {
     const { bytes, length, rank } = runAt(runs, at);
     if (register + length > registerCount) return undefined;
-    registers.fill(rank, register, register + length);
+    if (rank > 0) registers.fill(rank, register, register + length);
     register += length;
     at += bytes;
   }
