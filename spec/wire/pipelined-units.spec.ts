@@ -32,6 +32,18 @@ const request: fc.Arbitrary<readonly string[]> = fc.oneof(
   ),
 );
 
+/** `N` stands for a number. */
+const onSeveral = fc
+  .tuple(
+    fc.constantFrom(
+      ...['RPUSH a N', 'LMOVE a b LEFT RIGHT', 'RPOPLPUSH b a', 'LMPOP 2 b a LEFT', 'LLEN b'],
+      ...['SADD s N', 'SMOVE s t N', 'SMOVE t s N', 'SUNIONSTORE u s t', 'SINTERCARD 2 u t'],
+      ...['ZADD y N N', 'ZMPOP 2 z y MIN', 'ZUNIONSTORE z 2 y t', 'ZDIFF 2 z y', 'DEL u'],
+    ),
+    fc.nat(3),
+  )
+  .map(([line, number]) => [line.replaceAll(/\bN\b/g, `${number}`)]);
+
 async function answers(port: number, lines: readonly string[]): Promise<string> {
   const client = await RawClient.connect(port, { undecoded: true });
   client.send(`${lines.join('\r\n')}\r\nQUIT\r\n`);
@@ -42,19 +54,34 @@ describeWith('redis-server', 'pipelines with units of work', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('are answered as by redis-server, also when rows have to be loaded first', async () => {
-    const pipelines = fc.array(request, { minLength: 30, maxLength: 60 });
-    await fc.assert(
-      fc.asyncProperty(pipelines, async (requests) => {
-        const filling = Array.from({ length: 30 }, (_, at) => `SET k${at} ${at}`);
-        for (const { port } of [redis(), server()]) await answers(port, ['FLUSHALL', ...filling]);
-        await server().stop();
-        await server().restart();
-        const theirs = await answers(redis().port, requests.flat());
-        expect(await answers(server().port, requests.flat())).to.equal(theirs);
-      }),
-      { numRuns: 5, endOnFailure: true },
-    );
+  const strings = Array.from({ length: 30 }, (_, at) => `SET k${at} ${at}`);
+  const collections = ['RPUSH a 1 2', 'RPUSH b 3', 'SADD s 1', 'SADD t 2', 'ZADD y 1 1'];
+  for (const [what, one, filling] of [
+    ['rows', request, strings],
+    ['collections', onSeveral, collections],
+  ] as const) {
+    it(`are answered as by redis-server, also when ${what} have to be loaded first`, async () => {
+      const pipelines = fc.array(one, { minLength: 30, maxLength: 60 });
+      await fc.assert(
+        fc.asyncProperty(pipelines, async (requests) => {
+          for (const { port } of [redis(), server()]) await answers(port, ['FLUSHALL', ...filling]);
+          await server().stop();
+          await server().restart();
+          const theirs = await answers(redis().port, requests.flat());
+          expect(await answers(server().port, requests.flat())).to.equal(theirs);
+        }),
+        { numRuns: 4, endOnFailure: true },
+      );
+    });
+  }
+
+  it('share their commits', async () => {
+    const batches = async (): Promise<number> =>
+      Number(/storage_batches:(\d+)/.exec(await answers(server().port, ['INFO']))?.[1]);
+    const moves = new Array<string>(200).fill('RPOPLPUSH round round');
+    const before = await batches();
+    await answers(server().port, ['RPUSH round 1 2', ...moves]);
+    expect((await batches()) - before).to.be.below(moves.length);
   });
 });
 

@@ -71,7 +71,7 @@ const lmpop = popsFromFirst(
 
 const checkRanks = (args: readonly Buffer[]): unknown => ranksOf(args, 0);
 
-const onLists = { group: 'list' } as const;
+const onLists = { group: 'list', overlaps: 'when decided' } as const;
 const onList = { ...onLists, keys: firstArgument, overlaps: true, path: 'unit' } as const;
 const pushes = { ...onList, arity: -3, flags: ['write', 'denyoom', 'fast'] } as const;
 const pops = { ...onList, arity: -2, flags: ['write', 'fast'], since: '1.0.0' } as const;

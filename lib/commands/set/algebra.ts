@@ -117,7 +117,12 @@ const sintercard: Handler = together(
   },
 );
 
-const onSets = { group: 'set', keys: everyArgument, since: '1.0.0' } as const;
+const onSets = {
+  group: 'set',
+  keys: everyArgument,
+  overlaps: 'when decided',
+  since: '1.0.0',
+} as const;
 const read = { ...onSets, arity: -2, flags: ['readonly'], syntax: 'key [key ...]' } as const;
 const store = {
   ...onSets,
@@ -144,6 +149,7 @@ export const algebraCommands: readonly Command[] = [
     arity: -3,
     flags: ['readonly', 'movablekeys'],
     keyCountAt: 1,
+    overlaps: 'when decided',
     group: 'set',
     since: '7.0.0',
     summary: 'Intersect multiple sets and return the cardinality of the result',

@@ -203,6 +203,7 @@ export const setCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'fast'],
     keys: firstTwoArguments,
+    overlaps: 'when decided',
     group: 'set',
     since: '1.0.0',
     summary: 'Move a member from one set to another',

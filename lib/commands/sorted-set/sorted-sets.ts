@@ -15,6 +15,7 @@ import { zcount, zrange, zrangestore, zremrange } from './ranges.ts';
 
 const group = 'sorted-set';
 const onKey = { group, keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const onKeys = { group, overlaps: 'when decided' } as const;
 const write = { ...onKey, flags: ['write', 'denyoom', 'fast'] } as const;
 const remove = { ...onKey, flags: ['write', 'fast'] } as const;
 const read = { ...onKey, flags: ['readonly', 'fast'] } as const;
@@ -169,9 +170,9 @@ const rangeCommands: readonly Command[] = [
     handler: zrange({ by: 'lex', isReverse: true }),
   },
   {
+    ...onKeys,
     name: 'zrangestore',
     arity: -5,
-    group,
     keys: firstTwoArguments,
     flags: ['write', 'denyoom'],
     since: '6.2.0',
@@ -249,9 +250,9 @@ const popCommands: readonly Command[] = [
     handler: zpop('max'),
   },
   {
+    ...onKeys,
     name: 'zmpop',
     arity: -4,
-    group,
     keyCountAt: 1,
     flags: ['write', 'movablekeys'],
     since: '7.0.0',
@@ -261,9 +262,14 @@ const popCommands: readonly Command[] = [
   },
 ];
 
-const combining = { group, arity: -3, keyCountAt: 1, flags: ['readonly', 'movablekeys'] } as const;
+const combining = {
+  ...onKeys,
+  arity: -3,
+  keyCountAt: 1,
+  flags: ['readonly', 'movablekeys'],
+} as const;
 const storing = {
-  group,
+  ...onKeys,
   arity: -4,
   keys: firstArgument,
   keyCountAt: 2,
