@@ -58,16 +58,40 @@ export function blocking(command: Blocking): Handler {
     }
     const owned = ownAll(args);
     const first = command.attempt(call, owned);
-    const waitOn = (reply: Reply): Later<Reply> => {
+    const waitOn = (reply: Reply, ended?: Reply): Later<Reply> => {
       if (!isNothing(reply)) return reply;
+      if (ended !== undefined) return ended;
       return call.session.mayWait ? waitFor(call, command, owned, timeoutMs) : leave(call.session);
     };
     if (!isLater(first)) return waitOn(first);
-    return first.then(waitOn, (error: unknown) => {
-      if (isPassing(call, command, error)) return waitOn(null);
+    const tried = first.then(undefined, (error: unknown) => {
+      if (isPassing(call, command, error)) return null;
       throw error;
     });
+    return beforeWait(call.session, tried, waitOn);
   };
+}
+
+/**
+ * A step of a command that may be going to wait, in which CLIENT UNBLOCK can reach it as in Redis,
+ * where it would be waiting by then. `next` gets the reply that this has asked for.
+ */
+export async function beforeWait<T>(
+  session: Session,
+  step: PromiseLike<T>,
+  next: (value: T, ended: Reply | undefined) => Later<Reply>,
+): Promise<Reply> {
+  let ended: Reply | undefined;
+  session.unblockAhead = (reply) => {
+    ended ??= reply;
+  };
+  let value: T;
+  try {
+    value = await step;
+  } finally {
+    session.unblockAhead = undefined;
+  }
+  return next(value, ended);
 }
 
 async function waitFor(

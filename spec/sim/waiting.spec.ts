@@ -21,6 +21,18 @@ async function sleepersAfter(ring: SimRing, trouble: (push: () => void) => Promi
 }
 
 describe('a client that waits for a key', () => {
+  for (const line of ['BLPOP queue 0', 'XREAD BLOCK 0 STREAMS log $']) {
+    it(`can be unblocked while the ring is still being asked: ${line}`, async () => {
+      const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => 5 } }).found();
+      const session = ring.session(0);
+      const answer = ring.begin(0, session, ...line.split(' '));
+      await ring.time.advance(1);
+      const isReached = ring.begin(0, ring.session(0), 'CLIENT', 'UNBLOCK', session.id, 'ERROR');
+      expect(await ring.time.run(isReached)).to.equal(1);
+      expect(await ring.time.run(answer)).to.match(/^-UNBLOCKED /);
+    });
+  }
+
   it('is woken by a first owner that has restarted within a moment', async () => {
     const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => 0.1 } }).found();
     const sleepers = await sleepersAfter(ring, async (push) => {

@@ -4,11 +4,10 @@
  */
 import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { unwrapped } from '../../base/later.ts';
 import { GroupedReply, nullArray, type Reply } from '../../protocol/reply.ts';
 import { elementsIn, glance } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
-import { blocking, type EndOfWait } from '../blocking.ts';
+import { beforeWait, blocking, type EndOfWait } from '../blocking.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { together } from '../elements.ts';
 import { noteWrite } from '../key-notes.ts';
@@ -228,7 +227,8 @@ const xread: Handler = (call, args) => {
   const { after: ids, blockMs } = readReading(args, false);
   const waits = blockMs !== undefined && call.unit === undefined && !call.batched;
   if (!waits || !ids.some((id) => isText(id, '$'))) return readsNow(call, args);
-  return withLastIds(call, ownAll(args)).then((request) => unwrapped(readsNow(call, request)));
+  const begun = withLastIds(call, ownAll(args));
+  return beforeWait(call.session, begun, (request, ended) => ended ?? readsNow(call, request));
 };
 
 async function withLastIds(call: Call, args: readonly Buffer[]): Promise<readonly Buffer[]> {
