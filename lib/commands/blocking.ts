@@ -166,9 +166,11 @@ async function tryAgain(
     if (isPassing(call, command, error)) return undefined;
     if (!(error instanceof RedisError && ofOtherKeys.has(codeOf(error)))) throw error;
     if (command.endOf === undefined) return tryEach(call, command, args);
-    const end = await command.endOf(error, call, args).catch(() => error);
-    if (end !== undefined) throw end;
-    return null;
+    return command.endOf(error, call, args).then(
+      (end) => (end === undefined ? null : Promise.reject(end)),
+      (failure: unknown) =>
+        isPassing(call, command, failure) ? undefined : Promise.reject(failure),
+    );
   }
 }
 
