@@ -19,6 +19,7 @@ const compares: { readonly [order in Order]: (a: Element, b: Element) => number 
 };
 
 const itself = (element: Element): Element => element;
+const hasValue = (element: Element, value: string): boolean => element.value === value;
 
 /** Neighbours by rank lie anywhere in memory. */
 function fetch(elements: readonly Element[]): void {
@@ -30,7 +31,7 @@ function fetch(elements: readonly Element[]): void {
 const orderings = Object.fromEntries(
   Object.entries(compares).map(([order, compare]) => {
     const prefixOf = prefixes[order as Order];
-    return [order, { prefixOf, prefixAt: prefixOf, compare, read: itself, fetch }];
+    return [order, { prefixOf, prefixAt: prefixOf, compare, read: itself, hasValue, fetch }];
   }),
 ) as { readonly [order in Order]: Ordering<Changeable> };
 

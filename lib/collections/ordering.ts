@@ -32,6 +32,8 @@ export interface Ordering<T> {
   /** Below 0: the first one comes before the other. */
   compare(item: T, element: Element): number;
   read(item: T): Element;
+  /** Whether it has this value, for which it need not be read. */
+  hasValue(item: T, value: string): boolean;
   /** Reads ahead what `read` will need (base/prefetch.ts). */
   fetch(items: readonly T[]): void;
 }

@@ -127,6 +127,19 @@ export class Ranked<T = unknown> {
     for (const page of this.#pages(from, to, reverse)) yield* page;
   }
 
+  /** The ranks of those with this value, among so many from the first on, or from the last. */
+  *ranksOf(value: string, reverse = false, count = this.#size): Generator<number> {
+    const runs = this.#runs;
+    let passed = 0;
+    for (let at = 0; at < runs.length && passed < count; at += 1) {
+      const { from, to } = runs[reverse ? runs.length - 1 - at : at] as Run;
+      for (let step = 0; step < to - from && passed < count; step += 1, passed += 1) {
+        const item = this.#items[reverse ? to - 1 - step : from + step] as T;
+        if (this.#ordering.hasValue(item, value)) yield reverse ? this.#size - 1 - passed : passed;
+      }
+    }
+  }
+
   /** As `range`, if all of them are needed. */
   slice(from: number, to: number, reverse = false): readonly Element[] {
     const only = to - from === 1 ? this.at(from) : undefined;

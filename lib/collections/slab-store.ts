@@ -107,6 +107,7 @@ export class SlabStore implements ElementStore<number> {
     const common = {
       prefixOf: prefixes[order],
       read: (number: number) => this.read(number),
+      hasValue: (number: number, value: string) => slabs.hasValue(placeOf(number), value),
       fetch: (numbers: readonly number[]) => this.#fetch(numbers),
     };
     return {

@@ -99,13 +99,14 @@ export class Slabs {
   isNamed(place: number, name: string): boolean {
     const { bytes, words } = this.#slabOf(place);
     const word = wordOf(place);
-    const { length } = name;
-    if (words[word + 2] !== length) return false;
-    const start = word * 4 + headerBytes;
-    for (let at = 0; at < length; at += 1) {
-      if (bytes[start + at] !== name.charCodeAt(at)) return false;
-    }
-    return true;
+    return words[word + 2] === name.length && isTextAt(bytes, word * 4 + headerBytes, name);
+  }
+
+  hasValue(place: number, value: string): boolean {
+    const { bytes, words } = this.#slabOf(place);
+    const word = wordOf(place);
+    const start = word * 4 + headerBytes + (words[word + 2] as number);
+    return words[word + 3] === value.length && isTextAt(bytes, start, value);
   }
 
   /** As with text: below 0 if the name or value comes before this one. */
@@ -218,6 +219,13 @@ function entryBytes({ words }: Slab, word: number): number {
 
 function padded(length: number): number {
   return (length + 7) & ~7;
+}
+
+function isTextAt(bytes: Buffer, start: number, text: string): boolean {
+  for (let at = 0; at < text.length; at += 1) {
+    if (bytes[start + at] !== text.charCodeAt(at)) return false;
+  }
+  return true;
 }
 
 function writeText(bytes: Buffer, start: number, text: string): void {

@@ -53,6 +53,11 @@ describe('ranked elements', () => {
             expect(ranked.at(rank)).to.deep.equal(element);
             if (element !== undefined) expect(ranked.rankOf(element)).to.equal(rank);
           }
+          const wanted = sorted[from]?.value ?? '15';
+          const ranks = [...sorted.keys()].filter((rank) => sorted[rank]?.value === wanted);
+          expect([...ranked.ranksOf(wanted)]).to.deep.equal(ranks);
+          const lastRanks = ranks.filter((rank) => rank >= sorted.length - to).reverse();
+          expect([...ranked.ranksOf(wanted, true, to)]).to.deep.equal(lastRanks);
           const middle = { name: '15', value: '15', hash: 2 ** 31 };
           const before = sorted.filter((element) => orders[order](element, middle)).length;
           expect(ranked.rankOf(middle)).to.equal(before);

@@ -16,6 +16,7 @@ function byName(compared: () => void): Ordering<Element> {
   return {
     prefixOf: prefixes.name,
     prefixAt: prefixes.name,
+    hasValue: (item, value) => item.value === value,
     read: (element) => element,
     fetch: () => {},
     compare: (a, b) => {

@@ -31,22 +31,13 @@ export function goesBefore(args: readonly Buffer[]): boolean {
 
 export const linsert: OnElements = (items, call, args) => {
   if (items.size === 0) return 0;
-  const pivot = rankOfValue(items, mapKey(argument(args, 3)));
+  const [pivot] = items.ranked('name').ranksOf(mapKey(argument(args, 3)));
   if (pivot === undefined) return -1;
   const position = positionAt(items, goesBefore(args) ? pivot : pivot + 1, call);
   items.add(position, mapKey(argument(args, 4)));
   changed(call, argument(args, 1), listEvent('linsert'), items);
   return items.size;
 };
-
-function rankOfValue(items: KeyElements, wanted: string): number | undefined {
-  let rank = 0;
-  for (const { value } of items.ranked('name').range()) {
-    if (value === wanted) return rank;
-    rank += 1;
-  }
-  return undefined;
-}
 
 /** The position of an item that will have this rank. */
 function positionAt(items: KeyElements, rank: number, call: Call): string {
@@ -63,9 +54,9 @@ export const lrem: OnElements = (items, call, args) => {
   const count = clampedInteger(argument(args, 2));
   const wanted = mapKey(argument(args, 3));
   const removed: Element[] = [];
-  for (const item of items.ranked('name').range(0, items.size, count < 0)) {
-    if (item.value === wanted) removed.push(item);
-    if (removed.length === Math.abs(count) && count !== 0) break;
+  const ranked = items.ranked('name');
+  for (const rank of ranked.ranksOf(wanted, count < 0)) {
+    if (removed.push(ranked.at(rank) as Element) === Math.abs(count)) break;
   }
   remove(items, removed);
   if (removed.length > 0) changed(call, argument(args, 1), listEvent('lrem'), items);

@@ -68,19 +68,11 @@ const rankZero =
 export const lpos: OnElements = (items, _, args) => {
   const value = mapKey(argument(args, 2));
   const { rank, count, itemsMax } = searchOf(args);
-  const { size } = items;
-  const isReverse = rank < 0;
   const found: number[] = [];
   let skipped = 1;
-  let compared = 0;
-  for (const item of items.ranked('name').range(0, size, isReverse)) {
-    compared += 1;
-    if (item.value === value) {
-      if (skipped < Math.abs(rank)) skipped += 1;
-      else found.push(isReverse ? size - compared : compared - 1);
-    }
-    if (found.length === (count ?? 1) && count !== 0) break;
-    if (compared === itemsMax) break;
+  for (const at of items.ranked('name').ranksOf(value, rank < 0, itemsMax || items.size)) {
+    if (skipped < Math.abs(rank)) skipped += 1;
+    else if (found.push(at) === (count ?? 1)) break;
   }
   return count === undefined ? (found[0] ?? null) : found;
 };
