@@ -53,7 +53,8 @@ function insertAt(table: Table, place: number, end: number, value: Value): void 
   if (place > 0 && place < last && last <= list.length + 1 && table.isPlainList) {
     spend((last - place) / movedPerStep);
     table.set(last, list[last - 2]);
-    list.copyWithin(place, place - 1, last - 2);
+    // `copyWithin` moves them one by one.
+    list.splice(place - 1, 0, list.pop());
     table.set(place, value);
     return;
   }
@@ -72,7 +73,7 @@ function remove(list: Value, position: Value): Results {
   const removed = table.get(place);
   if (end <= table.list.length && table.isPlainList) {
     spend((end - place) / movedPerStep);
-    table.list.copyWithin(place - 1, place, end);
+    table.list.push(...table.list.splice(place - 1, 1));
     table.set(end, undefined);
     return removed;
   }
