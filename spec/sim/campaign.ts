@@ -18,6 +18,8 @@ export interface CampaignOptions {
   readonly only?: PlanKind | undefined;
   /** No new seeds are begun after so many failures. */
   readonly failuresMax: number;
+  /** Processes; default: one for each core. */
+  readonly workers?: number;
 }
 
 export interface Summary {
@@ -58,12 +60,12 @@ export class Campaign {
 
   async run(onOutcome: (outcome: Outcome) => void): Promise<Summary> {
     const startMs = performance.now();
-    const { mutant, runs } = this.#options;
+    const { mutant, runs, workers = availableParallelism() } = this.#options;
     const planted = mutant === undefined ? undefined : await plantMutant(mutant);
     try {
       const directory = planted?.directory ?? root;
-      const workers = Math.min(runs, availableParallelism());
-      await Promise.all(Array.from({ length: workers }, () => this.#work(directory, onOutcome)));
+      const length = Math.min(runs, workers);
+      await Promise.all(Array.from({ length }, () => this.#work(directory, onOutcome)));
     } finally {
       for (const worker of this.#workers) worker.kill();
       await planted?.remove();

@@ -6,6 +6,7 @@ import { root } from '../support/root.ts';
 import { brokenBuilds } from '../trials/faults/broken-builds.ts';
 import { Campaign } from './campaign.ts';
 import { simulateCarts } from './carts.ts';
+import { simulateSeed } from './kinds.ts';
 import { mutants } from './mutants.ts';
 import { type Plan, planOf } from './plan.ts';
 import { type Outcome, simulate } from './simulate.ts';
@@ -34,12 +35,9 @@ function expectSound({ seed, failures, trace }: Outcome): void {
 
 describe('runs of the simulated ring', () => {
   it('keep every invariant', async () => {
-    const first = 1_000_000;
-    const outcomes: Outcome[] = [];
-    await new Campaign({ first, runs: smokeRuns, failuresMax: 1 }).run((outcome) => {
-      outcomes.push(outcome);
-    });
-    for (const outcome of outcomes) expectSound(outcome);
+    for (let run = 0; run < smokeRuns; run += 1) {
+      expectSound(await simulate(planOf(1_000_000 + run)));
+    }
   });
 
   for (const [only, runs, rule] of [
@@ -48,11 +46,8 @@ describe('runs of the simulated ring', () => {
     ['transfers', 8, 'show transactions and scripts as a whole, or not at all'],
   ] as const) {
     it(rule, async () => {
-      const outcomes: Outcome[] = [];
-      await new Campaign({ first: 1, runs, only, failuresMax: 1 }).run((outcome) => {
-        outcomes.push(outcome);
-      });
-      for (const { seed, failures } of outcomes) {
+      for (let seed = 1; seed <= runs; seed += 1) {
+        const { failures } = await simulateSeed(seed, only);
         expect(failures, `npm run sim -- --only ${only} --seed ${seed}`).to.deep.equal([]);
       }
     });
@@ -70,13 +65,10 @@ describe('runs of the simulated ring', () => {
   });
 
   it('are the same in two processes', async () => {
-    const hashes = new Set<string>();
-    for (let round = 0; round < 2; round += 1) {
-      const campaign = new Campaign({ first: 42, runs: 1, failuresMax: 1 });
-      await campaign.run(({ hash }) => hashes.add(hash));
-    }
-    expect(hashes.size).to.equal(1);
-    expect([...hashes]).to.not.deep.equal([(await simulate(planOf(43))).hash]);
+    const hashes: string[] = [];
+    await new Campaign({ first: 42, runs: 1, failuresMax: 1 }).run(({ hash }) => hashes.push(hash));
+    expect(hashes).to.deep.equal([(await simulate(planOf(42))).hash]);
+    expect(hashes).to.not.deep.equal([(await simulate(planOf(43))).hash]);
   });
 
   it('can plant every mutant and every broken build in the code as it is', () => {
@@ -91,7 +83,7 @@ describe('runs of the simulated ring', () => {
   for (const { name, only = 'usual' } of quickMutants) {
     it(`find the mutant ${name}`, async () => {
       const first = firstSeeds.get(name) ?? 1;
-      const hunt = { first, runs: 400, mutant: name, only, failuresMax: 1 };
+      const hunt = { first, runs: 400, mutant: name, only, failuresMax: 1, workers: 1 };
       const { failed } = await new Campaign(hunt).run(() => undefined);
       expect(failed).to.be.greaterThan(0);
     });
