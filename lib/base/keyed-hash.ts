@@ -17,9 +17,12 @@
  * rounds; high = v1 ^ v3
  */
 
-/** `k0`, `k1`: the halves of the 64-bit key, any 32-bit integers. Answers 0..2^32-1. */
-export function halfSipHash(k0: number, k1: number, bytes: Uint8Array): number {
-  return hash(k0, k1, bytes, bytes.length, undefined);
+/**
+ * Of the bytes from `start` on. `k0`, `k1`: the halves of the 64-bit key, any 32-bit integers.
+ * Answers 0..2^32-1.
+ */
+export function halfSipHash(k0: number, k1: number, bytes: Uint8Array, start = 0): number {
+  return hash(k0, k1, bytes, start, bytes.length - start, undefined);
 }
 
 /** The halves of a 64-bit hash, each any 32-bit integer. */
@@ -39,7 +42,7 @@ export function halfSipHash64(
   length: number,
   into: Hash64,
 ): void {
-  into.high = hash(k0, k1, bytes, length, into) | 0;
+  into.high = hash(k0, k1, bytes, 0, length, into) | 0;
 }
 
 /** Returns the only half, or the high one of two; the low one goes to `into`. */
@@ -47,18 +50,19 @@ function hash(
   k0: number,
   k1: number,
   bytes: Uint8Array,
+  start: number,
   length: number,
   into: Hash64 | undefined,
 ): number {
   const tail = length & 3;
-  const wordsEnd = length - tail;
+  const wordsEnd = start + length - tail;
   let v0 = k0 | 0;
   let v1 = into === undefined ? k1 | 0 : k1 ^ 0xee;
   let v2 = 0x6c796765 ^ k0;
   let v3 = 0x74656462 ^ k1;
   const end = into === undefined ? wordsEnd + 4 : wordsEnd + 8;
   // The word at `wordsEnd` holds what is left and the length; those behind it end the hash.
-  for (let at = 0; at <= end; at += 4) {
+  for (let at = start; at <= end; at += 4) {
     let word = 0;
     let rounds = 2;
     if (at < wordsEnd) word = wordAt(bytes, at);

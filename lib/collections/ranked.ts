@@ -63,21 +63,44 @@ export class Ranked<T = unknown> {
   /** `element`: what the item stands for. */
   add(item: T, element: Element): void {
     const prefix = this.#ordering.prefixOf(element);
-    const at = Math.min(this.#runOf(element, prefix), Math.max(this.#runs.length - 1, 0));
-    const run = this.#runs[at] ?? this.#begin(0, 0);
-    const place = this.#placeIn(run, element, prefix);
+    const last = this.#runs.at(-1) ?? this.#begin(0, 0);
+    const first = this.#runs[0] as Run;
+    // Queues change at their ends, which need no search.
+    if (this.#size === 0 || this.#isBefore(last.to - 1, element, prefix)) {
+      this.#addAt(this.#runs.length - 1, last.to, item, prefix);
+    } else if (!this.#isBefore(first.from, element, prefix)) {
+      this.#addAt(0, first.from, item, prefix);
+    } else {
+      const at = this.#runOf(element, prefix);
+      this.#addAt(at, this.#placeIn(this.#runs[at] as Run, element, prefix), item, prefix);
+    }
+  }
+
+  #addAt(at: number, place: number, item: T, prefix: number): void {
+    const { from, to } = this.#runs[at] as Run;
     this.#size += 1;
-    if (run.to - run.from < runMax) this.#insert(at, place, item, prefix);
+    if (to - from < runMax) this.#insert(at, place, item, prefix);
     else this.#insert(...this.#split(at, place), item, prefix);
   }
 
   /** It must be there, and `element` as it was when it was added. */
   remove(item: T, element: Element): void {
-    const prefix = this.#ordering.prefixOf(element);
-    const at = this.#runOf(element, prefix);
-    const run = this.#runs[at];
-    const place = run === undefined ? -1 : this.#placeIn(run, element, prefix);
-    assert(run !== undefined && this.#items[place] === item, 'an element is where its order says');
+    const first = this.#placeOf(0);
+    const last = this.#placeOf(this.#size - 1);
+    if (this.#items[first] === item) this.#removeAt(0, first);
+    else if (this.#items[last] === item) this.#removeAt(this.#runs.length - 1, last);
+    else {
+      const prefix = this.#ordering.prefixOf(element);
+      const at = this.#runOf(element, prefix);
+      const run = this.#runs[at];
+      const place = run === undefined ? -1 : this.#placeIn(run, element, prefix);
+      assert(this.#items[place] === item, 'an element is where its order says');
+      this.#removeAt(at, place);
+    }
+  }
+
+  #removeAt(at: number, place: number): void {
+    const run = this.#runs[at] as Run;
     this.#size -= 1;
     if (place - run.from < run.to - 1 - place) {
       this.#move(run.from, place, 1);
@@ -207,6 +230,13 @@ export class Ranked<T = unknown> {
       this.#ends[at] = this.#prefixes[run.to - 1] as number;
       yield;
     }
+  }
+
+  /** Whether the element at this place comes before the other one. */
+  #isBefore(place: number, element: Element, prefix: number): boolean {
+    const found = this.#prefixes[place] as number;
+    if (found !== prefix) return found < prefix;
+    return this.#ordering.compare(this.#items[place] as T, element) < 0;
   }
 
   /** The first run that does not end before the element. */

@@ -19,6 +19,7 @@ const firstPairs = 32;
 const overheadBytes = 50;
 const firstNumbers = 4096;
 const nowhere = 2 ** 32 - 1;
+const lastBytesMax = 4096;
 
 export class SlabStore implements ElementStore<number> {
   readonly #seed: number;
@@ -29,6 +30,9 @@ export class SlabStore implements ElementStore<number> {
   /** How many numbers have been given out. */
   #numbers = 0;
   readonly #freeNumbers: number[] = [];
+  /** Read or added last, if it is short: a pop removes that one next, a push goes on from it. */
+  #last: Element | undefined;
+  #lastNumber = -1;
 
   /** `seed`: of the hashes. */
   constructor(seed: number) {
@@ -48,6 +52,7 @@ export class SlabStore implements ElementStore<number> {
   }
 
   find(name: string): number | undefined {
+    if (this.#last?.name === name) return this.#lastNumber;
     const place = this.#placeOf(name);
     return place < 0 ? undefined : this.#slabs.numberAt(place);
   }
@@ -62,7 +67,14 @@ export class SlabStore implements ElementStore<number> {
   }
 
   read(number: number): Element {
-    return this.#slabs.read(this.#places[number] as number);
+    if (this.#last !== undefined && number === this.#lastNumber) return this.#last;
+    return this.#remember(number, this.#slabs.read(this.#places[number] as number));
+  }
+
+  #remember(number: number, element: Element): Element {
+    this.#last = element.name.length + element.value.length > lastBytesMax ? undefined : element;
+    this.#lastNumber = number;
+    return element;
   }
 
   add(element: Element): number {
@@ -76,10 +88,12 @@ export class SlabStore implements ElementStore<number> {
     this.#places[number] = place;
     this.#indexOf(element.hash).insert(element.hash, place);
     this.#slabs.tidy();
+    this.#remember(number, element);
     return number;
   }
 
   change(number: number, value: string): void {
+    this.#last = undefined;
     const place = this.#places[number] as number;
     if (this.#slabs.replaceValue(place, value)) return;
     const element = { ...this.#slabs.read(place), value };
@@ -89,6 +103,7 @@ export class SlabStore implements ElementStore<number> {
   }
 
   remove(number: number): void {
+    this.#last = undefined;
     const place = this.#places[number] as number;
     const hash = this.#slabs.hashAt(place);
     const index = this.#indexOf(hash);

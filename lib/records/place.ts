@@ -142,8 +142,13 @@ export function lastingPlace({ storageKey }: Place): Place {
   return placeOfStorageKey(own(storageKey));
 }
 
-/** An element of the key at `head`. */
-export function placeOfElement(head: Place, kind: ElementKind, name: Buffer, isNew = false): Place {
+/** An element of the key at `head`. `name`: as in `elementKey`. */
+export function placeOfElement(
+  head: Place,
+  kind: ElementKind,
+  name: Buffer | string,
+  isNew = false,
+): Place {
   const { db, slot, hash32 } = head;
   const key = elementKey(head.storageKey, kind, name);
   const hash = elementHash(hash32, key, head.storageKey.length);
@@ -179,7 +184,7 @@ const elementSalt = 0x5bd1e995;
 
 /** Clients do not know the hash of the key, so they cannot cause collisions on purpose. */
 function elementHash(hash32: number, key: Buffer, headBytes: number): number {
-  return halfSipHash(hash32, elementSalt, view(key, headBytes, key.length)) >>> 0;
+  return halfSipHash(hash32, elementSalt, key, headBytes);
 }
 
 /**

@@ -13,7 +13,7 @@
  *   head | 6 | dot | 0 u32
  *   head | 6 | dot | 1 u32
  */
-import { copyInto, emptyBytes, room, writeU32 } from '../base/bytes.ts';
+import { copyInto, copyText, emptyBytes, room, writeU32 } from '../base/bytes.ts';
 import { StoreError } from '../base/errors.ts';
 import type { Dot } from '../causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../causal/record-codec.ts';
@@ -49,11 +49,13 @@ export function elementKindOf(code: number | undefined): ElementKind | undefined
   return kindNames.get(code ?? 0);
 }
 
-export function elementKey(head: Buffer, kind: ElementKind, name: Buffer): Buffer {
+/** `name`: its bytes, or what `mapKey` has made of them. */
+export function elementKey(head: Buffer, kind: ElementKind, name: Buffer | string): Buffer {
   const bytes = room(head.length + 1 + name.length);
   copyInto(bytes, 0, head);
   bytes[head.length] = elementKinds[kind];
-  copyInto(bytes, head.length + 1, name);
+  if (typeof name === 'string') copyText(bytes, head.length + 1, name);
+  else copyInto(bytes, head.length + 1, name);
   return bytes;
 }
 

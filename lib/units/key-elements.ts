@@ -380,7 +380,7 @@ export class KeyElements {
   }
 
   #placeOf(name: string, isNew = false): Place {
-    return placeOfElement(this.#head.place, this.kind, brieflyFrom(name), isNew);
+    return placeOfElement(this.#head.place, this.kind, name, isNew);
   }
 
   /** A new life of the key. What is left of one whose time was over does not come back with it. */

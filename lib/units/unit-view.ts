@@ -137,13 +137,14 @@ export class UnitView implements Coordinator, UnitChanges {
 
   /** What it has taken out for its client; none if it has changed anything else. */
   get taken(): readonly Taken[] {
-    if (this.#changes[0]?.taken === undefined) return noneTaken;
-    const all = new Set<Taken>();
+    const first = this.#changes[0]?.taken;
+    if (first === undefined) return noneTaken;
+    const all = [first];
     for (const { taken } of this.#changes) {
       if (taken === undefined) return noneTaken;
-      all.add(taken);
+      if (taken !== all.at(-1)) all.push(taken);
     }
-    return [...all];
+    return all;
   }
 
   get mark(): number {

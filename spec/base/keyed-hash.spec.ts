@@ -82,6 +82,15 @@ describe('keyed hash', () => {
     );
   });
 
+  it('leaves out the bytes before its start', () => {
+    fc.assert(
+      fc.property(fc.uint8Array(), fc.uint8Array({ maxLength: 40 }), (before, bytes) => {
+        const all = Buffer.concat([before, bytes]);
+        expect(halfSipHash(1, 2, all, before.length)).to.equal(halfSipHash(1, 2, bytes));
+      }),
+    );
+  });
+
   it('takes a key half as signed or unsigned alike', () => {
     const bytes = Buffer.from('user:{42}:cart');
     expect(halfSipHash(-1, -2, bytes)).to.equal(halfSipHash(0xffffffff, 0xfffffffe, bytes));

@@ -53,6 +53,16 @@ describe('the elements of a key', () => {
     });
   }
 
+  it('show a change of the one that was added or read last', () => {
+    const elements = new Elements(1, 0);
+    elements.add('a', 'first');
+    for (const value of ['other', 'a longer one']) {
+      elements.set('a', value);
+      expect(elements.ranked('name').at(0)?.value).to.equal(value);
+    }
+    expect(elements.delete('a')).to.equal('a longer one');
+  });
+
   for (const [what, mapMax] of [
     ['as objects', 10_000],
     ['in slabs', 0],
