@@ -73,6 +73,7 @@ function operationFields({ replica, counts }: Shown): InfoFields {
     ['writes_uncertain', counts.writesUncertain],
     ['second_rounds', counts.secondRounds],
     ['forwards', counts.forwards],
+    ['elements_returned', counts.elementsReturned],
     ['read_quorum_failures', counts.readFailures],
     ['write_quorum_failures', counts.writeFailures],
   ];

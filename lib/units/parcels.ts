@@ -36,7 +36,8 @@ const keptMax = 100_000;
 /** The time between two owners that put back the same: the later one hears of it and need not. */
 const apartMs = 1000;
 
-type ParcelParts = AskingParts & Pick<Parts, 'newestStamp' | 'replica' | 'store' | 'succession'>;
+type ParcelParts = AskingParts &
+  Pick<Parts, 'counts' | 'newestStamp' | 'replica' | 'store' | 'succession'>;
 
 interface Contents {
   readonly taken: readonly Taken[];
@@ -242,15 +243,13 @@ export class Parcels {
   }
 
   #putBack(taken: readonly Taken[], { isVoid, done, failed }: Return): void {
-    const { log } = this.#parts.system;
+    const { counts, system } = this.#parts;
     const keys = taken.map(({ place }) => ({ db: place.db, key: place.key }));
     outcomeOf(
-      () =>
-        this.#units().run({ keys }, (unit) => {
-          if (!isVoid()) putBack(unit, taken);
-        }),
-      () => {
-        log.verbose('elements that their client has not got are back', { keys: keys.length });
+      () => this.#units().run({ keys }, (unit) => (isVoid() ? 0 : putBack(unit, taken))),
+      (count) => {
+        counts.elementsReturned += count;
+        if (count > 0) system.log.verbose('elements that were not delivered are back', { count });
         done();
       },
       // A key that holds something else by now has no place for them.
@@ -259,9 +258,16 @@ export class Parcels {
   }
 }
 
-function putBack(unit: Unit, taken: readonly Taken[]): void {
+/** Answers how many were not there. */
+function putBack(unit: Unit, taken: readonly Taken[]): number {
+  let count = 0;
   for (const { place, kind, elements } of taken) {
     const there = unit.elements(place.db, place.key, kind);
-    for (const { name, value } of elements) if (!there.has(name)) there.set(name, value);
+    for (const { name, value } of elements) {
+      if (there.has(name)) continue;
+      there.set(name, value);
+      count += 1;
+    }
   }
+  return count;
 }

@@ -13,6 +13,12 @@ const backMs = 6000;
 
 const isOnceAtMost = (left: readonly string[]): boolean => ['', 'job'].includes(left.join());
 
+async function returnedIn(ring: SimRing): Promise<number> {
+  let sum = 0;
+  for (const node of ring.present) sum += Number((await ring.info(node)).get('elements_returned'));
+  return sum;
+}
+
 interface Roles {
   /** The node that decides on the key. */
   readonly first: number;
@@ -208,9 +214,10 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is back when the client has gone without it, at one node too', async () => {
+  it('is back when the client has gone without it, and counted once, at one node too', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {
+        const before = await returnedIn(among);
         await among.run(node, 'ZADD', 'places', 1, 'a', 2, 'b');
         const session = among.session(node);
         session.parcels = [];
@@ -218,6 +225,7 @@ describe('an element on its way to its client', () => {
         session.leave();
         await among.time.advance(backMs);
         expect(await among.run(node, 'ZRANGE', 'places', 0, -1)).to.deep.equal(['a', 'b']);
+        expect(await returnedIn(among)).to.equal(before + 1);
       }
     }
   });

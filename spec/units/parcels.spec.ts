@@ -23,11 +23,12 @@ function owner({ wentOnAtMs = 0 } = {}) {
     succession: { stoodStillSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
     replica: { flushed: { of: () => 0 } },
     newestStamp: () => 1,
+    counts: { elementsReturned: 0 },
     transport: { call: () => new Deferred<Buffer>() },
   };
   const run = (): never => {
     returns += 1;
-    return undefined as never;
+    return 1 as never;
   };
   const parcels = new Parcels(parts as unknown as Parts, () => ({ run }));
   const returnsAfter = async (ms: number): Promise<number> => {

@@ -13,6 +13,8 @@ export class OperationCounts {
   forwards = 0;
   /** Plain writes with a second round, because a replica held a winner that they had not seen. */
   secondRounds = 0;
+  /** Taken for a client that may not have got them, and put back (units/parcels.ts). */
+  elementsReturned = 0;
   readRepairs = 0;
   hintsDelivered = 0;
   /** The counts of anti-entropy (antientropy/sync-ports.ts); never reset. */
@@ -29,6 +31,7 @@ export class OperationCounts {
     this.writesSloppy = 0;
     this.forwards = 0;
     this.secondRounds = 0;
+    this.elementsReturned = 0;
     this.readRepairs = 0;
     this.hintsDelivered = 0;
   }
