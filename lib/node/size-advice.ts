@@ -28,8 +28,10 @@ export function adviseOnSize({
 }: Pick<Parts, 'ring' | 'settings' | 'system'>): void {
   let said: string | undefined;
   const look = (): void => {
-    const { n, r, w } = settings().quorum(0);
-    const members = ring.lasting.length;
+    const { r, w } = settings().quorum(0);
+    // While a small ring grows, the layout that is read from has fewer copies than it is going to.
+    const { n, members: ids } = ring.layouts.at(-1) ?? ring.reading;
+    const members = ids.length;
     const advice = adviceOnSize(members, { n, r, w });
     if (advice !== undefined && advice !== said) {
       system.log.warning(advice, { members, n, r, w });

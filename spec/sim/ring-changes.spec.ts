@@ -162,6 +162,16 @@ describe('a simulated ring that is changed', () => {
     expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
   });
 
+  it('speaks of hash tags when it gets more members than copies, and not before', async () => {
+    const ring = await new SimRing(33, { nodes: 1, machines: 4 }).found();
+    for (const node of [1, 2, 3]) {
+      expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
+      void ring.join(node, [0]);
+      await settled(ring, node + 1);
+    }
+    expect(ring.trace.lines.join('\n')).to.match(/more members than copies/);
+  });
+
   it('adopts a layout although a disk failed to keep it at first', async () => {
     const ring = await new SimRing(28, { nodes: 3 }).found();
     const { disk } = ring.at(1);
