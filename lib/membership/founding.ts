@@ -54,6 +54,10 @@ import { SpareIdentity } from './spare-identity.ts';
 import type { Refusal } from './standing.ts';
 import { Topology } from './topology.ts';
 
+const replacing =
+  "A member of a ring can start with an empty directory, its 'node-name' and 'seeds': " +
+  'the other owners fill it';
+
 export interface FoundingOptions {
   readonly settings: RingSettings;
   readonly isGiven: (directive: string) => boolean;
@@ -153,8 +157,10 @@ export class Founding {
   }
 
   async #lost(what: string): Promise<IdentityError> {
-    const isSpare = !this.#options.salvage && (await this.#spare.read()) !== undefined;
-    return new IdentityError(isSpare ? `${what}, or keep what can be read ('salvage yes')` : what);
+    const wasAlone = (await this.#spare.read()) !== undefined;
+    if (!wasAlone) return new IdentityError(`${what}. ${replacing}`);
+    const { salvage } = this.#options;
+    return new IdentityError(salvage ? what : `${what}, or keep what can be read ('salvage yes')`);
   }
 
   /** What an empty node refuses from the moment at which it begins to join another ring. */

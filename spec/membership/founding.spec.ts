@@ -169,6 +169,20 @@ describe('the founding of a ring of several', () => {
     return world.settled(a, b, c);
   }
 
+  it('tells a member that has lost its identity how to come back, salvaged or not', async () => {
+    await found();
+    b.crash('process');
+    for (const name of ['identity', 'identity-1']) {
+      b.disk.flipBit((key) => key.equals(metaKey(name)));
+    }
+    for (const salvage of [false, true]) {
+      b.start({ seeds, salvage });
+      await world.time.advance(1000);
+      expect(String(b.error)).to.match(/is damaged.* empty directory, its 'node-name'/);
+      b.crash('process');
+    }
+  });
+
   it('makes one ring of three empty nodes', async () => {
     const states = await found();
     expectOneRing(states);
