@@ -1,7 +1,7 @@
 /**
  * The keys of a connection's unanswered commands. On one node the replica keeps the order per key,
  * so commands may start while earlier ones are unanswered. Over a ring they take different ways (a
- * plain SET goes to all owners at once, an INCR to the first, a GET asks the fastest), and one
+ * plain SET is stored at once, an INCR reads a quorum first, a GET asks the fastest), and one
  * could overtake another. So commands on one key overlap only if they use the same path, and no
  * other node has come to decide on keys between them. Any other command waits for them, while those
  * on other keys go on. A connection has one database in use while anything is in flight: SELECT
@@ -15,7 +15,7 @@ import { Deferred, type Listener, tell } from '../base/later.ts';
 /**
  * How a command reaches its keys.
  *   read       asks a quorum
- *   overwrite  a plain write: goes to all owners at once, whatever is there
+ *   overwrite  a plain write: its first owner stores it at once, whatever is there
  *   change     reads, then writes, at the first owner, which keeps the order of those that come
  *   unit       a unit of work: waits for those before it, and shares the next turn with others
  *   context    DYN.PUT, DYN.DEL
