@@ -168,7 +168,7 @@ function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
 
 /** The file in `lib` from which a place in the bundle comes; of packages, their own. */
 function sourceOf({ url, lineNumber, columnNumber }: Profile['nodes'][0]['callFrame']): string {
-  if (!url.includes('/dist/parts/')) return url;
+  if (!url.endsWith('/program.cjs')) return url;
   let map = sourceMaps.get(url);
   if (map === undefined) {
     map = new SourceMap(JSON.parse(readFileSync(`${fileURLToPath(url)}.map`, 'utf8')));

@@ -3,8 +3,10 @@
  * The program `redynamo`. Signals have their answers before the rest is loaded, which takes a
  * moment: a rotation script does not know that a server is just starting.
  */
+import { createRequire } from 'node:module';
 import zlib from 'node:zlib';
-import { awaitSignals } from './launch/signals.ts';
+import { answerSignals, awaitSignals } from './launch/signals.ts';
+import type * as Program from './program.ts';
 
 awaitSignals();
 try {
@@ -12,8 +14,9 @@ try {
   if (zlib.crc32 === undefined) {
     throw new Error(`it needs Node.js 20.15 or newer, and this is ${process.version}`);
   }
-  const { run } = await import('./program.ts');
-  run();
+  // scripts/bundle.sh makes this file, and says why.
+  const { run }: typeof Program = createRequire(import.meta.url)('./commonjs/program.cjs');
+  run(answerSignals);
 } catch (error) {
   // Too few open files, or a package that is missing.
   process.stderr.write(`redynamo: the program cannot be loaded: ${(error as Error).message}\n`);

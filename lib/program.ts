@@ -20,7 +20,7 @@ import {
 import { type LaunchedNode, launch, version } from './launch/launch.ts';
 import { openLog } from './launch/log.ts';
 import { tellServiceManager } from './launch/service-manager.ts';
-import { answerSignals } from './launch/signals.ts';
+import type { Answers } from './launch/signals.ts';
 import { IdentityError } from './membership/identity.ts';
 import { ListenError } from './runtime/listening.ts';
 import type { Log } from './runtime/ports.ts';
@@ -83,7 +83,7 @@ function readConfig(args: readonly string[]): Config {
   return config;
 }
 
-async function serve(): Promise<void> {
+async function serve(answerSignals: (answers: Answers) => void): Promise<void> {
   const config = readConfig(commandLine());
   if (belongsInBackground(config)) {
     serveInBackground(complain);
@@ -142,10 +142,10 @@ function complain(text: string): void {
   process.stderr.write(`redynamo: ${text}\n`);
 }
 
-export function run(): void {
+export function run(answerSignals: (answers: Answers) => void): void {
   // It may be on a full disk too, or closed.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);
-  serve().catch(fail);
+  serve(answerSignals).catch(fail);
 }

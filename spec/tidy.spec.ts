@@ -99,7 +99,7 @@ const packages: readonly (readonly [place: string, names: readonly string[]])[] 
   ['launch/service-manager.ts', ['node:child_process']],
   ['launch/signals.ts', ['node:inspector', 'node:tty']],
   ['program.ts', ['node:path', 'node:v8']],
-  ['main.ts', ['node:zlib']],
+  ['main.ts', ['node:module', 'node:zlib']],
   ['config/conf-reader.ts', ['node:fs', 'node:path']],
   ['config/user-rules.ts', ['node:crypto']],
   ['config/users-file.ts', ['node:fs', 'node:path']],

@@ -193,8 +193,8 @@ describe('the limit of open files', () => {
     const limited = ['sh', '-c', 'ulimit -n 20 && exec "$@"', 'sh'];
     const exit = await spawnRedynamo(['--port', '0', '--dir', temporaryDirectory()], limited)
       .exited;
-    expect(exit).to.include({ code: 1, stdout: '' });
-    expect(exit.stderr).to.match(/^redynamo: the program cannot be loaded: EMFILE: .*\n$/);
+    expect(exit.code).to.equal(1);
+    expect(exit.stderr).to.match(/^redynamo: .*too many open files.*\n$/i);
   });
 
   describeWith('prlimit', 'once it is reached', () => {
