@@ -53,6 +53,8 @@ export interface Surroundings {
   readonly turns: Turns;
   /** Calls `turn` of the connection, once, when what runs now is over. */
   wake(connection: Connection): void;
+  /** The commit at the end of this iteration may bring replies: they leave right behind it. */
+  expectReplies(): void;
   closed(connection: Connection): void;
   /** The client seems to speak HTTP. */
   attacked(session: Session): void;
@@ -172,6 +174,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
     const endedAtMs = this.session.turnAtMs;
     this.session.turnAtMs = 0;
     if (this.#replies.readyBytes > 0 || this.#state === 'ending') this.#around.wake(this);
+    else if (this.#replies.placesCount > 0) this.#around.expectReplies();
     this.#steerReading();
     return endedAtMs;
   }

@@ -4,7 +4,9 @@
  *
  * Replies that become ready (a batch of writes reaching the disk answers hundreds) only mark their
  * connections. When the event loop has looked at all of them each marked one sends everything in
- * one write, so that clients are woken together, as by Redis' beforeSleep.
+ * one write, so that clients are woken together, as by Redis' beforeSleep. That happens in the
+ * iteration of the commit: an iteration later, clients would fall into two groups that take turns,
+ * and there would be twice as many commits.
  */
 import type { Socket } from 'node:net';
 import type { Dispatch } from '../commands/dispatch.ts';
@@ -65,6 +67,7 @@ export class RespServer {
   readonly #connections = new Set<Connection>();
   /** Connections to run when this turn is over. */
   #woken: Connection[] = [];
+  #isTurnDue = false;
   readonly #listeners: ClientListener[] = [];
   #tlsListeners: readonly TlsListener[] = [];
   #port = 0;
@@ -87,6 +90,7 @@ export class RespServer {
       pages: new OutputPages(() => dispatch.goesOn()),
       turns: new Turns(ports.system),
       wake: (connection) => this.#wake(connection),
+      expectReplies: () => this.#turnSoon(),
       closed: (connection) => this.#closed(connection),
       attacked: (session) => this.#attacked(session),
       broken: (error) => ports.system.timers.soon(() => raise(error)),
@@ -218,12 +222,19 @@ export class RespServer {
   #wake(connection: Connection): void {
     if (connection.isWoken) return;
     connection.isWoken = true;
-    if (this.#woken.length === 0) this.#system.timers.soon(() => this.#turn());
     this.#woken.push(connection);
+    this.#turnSoon();
+  }
+
+  #turnSoon(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    this.#system.timers.soon(() => this.#turn());
   }
 
   /** Connections that are woken meanwhile run in the next turn. */
   #turn(): void {
+    this.#isTurnDue = false;
     const woken = this.#woken;
     this.#woken = [];
     for (const connection of woken) {

@@ -21,6 +21,8 @@ class FakeDispatch implements Dispatch {
   readonly #open = new Map<string, Deferred<Reply>>();
   /** What CUT does to its connection. */
   cut: (session: Session) => void = () => {};
+  /** Answers a WRITE, at the end of the iteration in which it came. */
+  commit: (answer: Deferred<Reply>) => void = () => {};
 
   /**
    * LATER and PROMISE overlap, ALONE and SLOWLY do not; DECIDED and UNDECIDED do when decided.
@@ -35,6 +37,11 @@ class FakeDispatch implements Dispatch {
     DECIDED: (_, [, name]) => {
       const answer = this.#later(`${name}`);
       answer.expect(`${name}`);
+      return answer;
+    },
+    WRITE: (_, [, name]) => {
+      const answer = this.#later(`${name}`);
+      setImmediate(() => this.commit(answer));
       return answer;
     },
     PROMISE: (_, [, name]) => Promise.resolve(`${name}`),

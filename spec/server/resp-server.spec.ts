@@ -209,6 +209,19 @@ describe('RESP server', () => {
       });
       expect(count).to.equal(1);
     });
+
+    it('sends the reply to a write in the iteration of its commit', async () => {
+      await start();
+      const client = await connect();
+      const writtenByTheNext = new Promise((resolve) => {
+        server.dispatch.commit = (answer) => {
+          setImmediate(() => resolve(server.registry.bytesWritten));
+          answer.settle(1);
+        };
+      });
+      client.send('WRITE k\r\n');
+      expect(await writtenByTheNext).to.equal(':1\r\n'.length);
+    });
   });
 
   describe('endings', () => {
