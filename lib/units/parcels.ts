@@ -14,7 +14,7 @@
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
-import { nothing, outcomeOf } from '../base/later.ts';
+import { type Later, nothing, outcomeOf } from '../base/later.ts';
 import type { Stamp } from '../causal/record.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
@@ -153,8 +153,16 @@ export class Parcels {
     return this.#sent(number, place);
   }
 
-  /** A node tells that these need not be kept. */
-  forgetDelivered(numbers: readonly number[]): void {
+  /**
+   * A node tells that these need not be kept. Settles once the storage has them no more: until then
+   * a crash would bring them back, so the node has to tell it again.
+   */
+  hearDelivered(numbers: readonly number[]): Later<void> {
+    return this.#forgetDelivered(numbers) ? this.#parts.store.readable() : undefined;
+  }
+
+  /** Whether any was stored here. */
+  #forgetDelivered(numbers: readonly number[]): boolean {
     const { settings, system } = this.#parts;
     const nowMs = system.clock.monotonicMs();
     if (nowMs > this.#turnAtMs) {
@@ -162,11 +170,13 @@ export class Parcels {
       this.#delivered = new Set();
       this.#turnAtMs = nowMs + 2 * settings().timeoutMs;
     }
+    let wasStored = false;
     for (const number of numbers) {
       this.#forget(number);
-      this.#stored.remove(number);
+      if (this.#stored.remove(number)) wasStored = true;
       this.#delivered.add(number);
     }
+    return wasStored;
   }
 
   #isDelivered(number: number): boolean {
@@ -183,7 +193,7 @@ export class Parcels {
   /** `keptSinceMs`: set if it has gone back. */
   #end(number: number, { slot }: Place, keptSinceMs?: number): void {
     const { ring } = this.#parts;
-    this.forgetDelivered([number]);
+    this.#forgetDelivered([number]);
     // While the owners change, one of the former ones keeps it.
     for (const owner of new Set(ring.ownerSets(slot).flat())) {
       if (owner !== ring.self) this.#news.add(owner, number, keptSinceMs);

@@ -66,13 +66,14 @@ export class StoredParcels {
     store.writeFor(unheeded, [sealFact(key, body, system.hashes.crc32)], []);
   }
 
-  /** If it is here. */
-  remove(number: number): void {
+  /** False: it is not here. */
+  remove(number: number): boolean {
     const key = this.#keys.get(number);
-    if (key === undefined) return;
+    if (key === undefined) return false;
     this.#keys.delete(number);
     this.#freeKeys.push(key);
     this.#delete(key);
+    return true;
   }
 
   #delete(key: Buffer): void {

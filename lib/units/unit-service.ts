@@ -110,8 +110,7 @@ export class UnitService {
     });
     transport.handle(unitKinds.delivered, ({ from, body }) => {
       refuse(from, 'keep');
-      parcels.forgetDelivered(decodeDelivered(body));
-      return emptyBytes;
+      return after(parcels.hearDelivered(decodeDelivered(body)), () => emptyBytes);
     });
   }
 

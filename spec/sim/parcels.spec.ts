@@ -93,6 +93,23 @@ describe('an element on its way to its client', () => {
     }
   });
 
+  it('stays with its client when the first owner dies while it hears of that', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    for (let tenths = 0; tenths <= 16; tenths += 2) {
+      await ring.run(other, 'RPUSH', 'queue', 'job');
+      const answer = ring.begin(other, ring.session(other), 'LPOP', 'queue');
+      answer.listen(() => {
+        ring.time.timers().after(tenths / 10, () => ring.crash(first, 'process'));
+      }, nothing);
+      await ring.time.advance(downMs);
+      expect(await answer).to.equal('job');
+      await ring.time.run(ring.start(first));
+      await ring.time.advance(backMs);
+      expect(await ring.run(other, 'DEL', 'queue'), `after ${tenths / 10} ms`).to.equal(0);
+    }
+  });
+
   it('is not lost when all nodes die', async () => {
     for (const delayMs of delaysMs) {
       await ring.run(0, 'RPUSH', 'queue', 'job');

@@ -58,7 +58,7 @@ describe('what was taken for a client', () => {
       const { parcels, returnsAfter } = owner();
       for (const step of steps) {
         if (step === 'k') parcels.keep(1, taken);
-        else parcels.forgetDelivered([1]);
+        else await parcels.hearDelivered([1]);
       }
       expect(await returnsAfter(10 * timeoutMs), steps).to.equal(0);
     }
