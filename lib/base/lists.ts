@@ -3,19 +3,26 @@
  * lists of any length, which no call takes as its arguments.
  */
 
+/** The list with one more item. An empty one is replaced: `push` would make room for seventeen. */
+export function pushed<T>(list: T[], item: T): T[] {
+  if (list.length === 0) return [item];
+  list.push(item);
+  return list;
+}
+
 /** All that `of` finds for each item, in order. */
 export function flatOf<T, U>(items: Iterable<T>, of: (item: T) => Iterable<U>): U[] {
-  const all: U[] = [];
-  for (const item of items) for (const one of of(item)) all.push(one);
+  let all: U[] = [];
+  for (const item of items) for (const one of of(item)) all = pushed(all, one);
   return all;
 }
 
 /** What `of` finds for each item, without those for which there is none. */
 export function foundOf<T, U>(items: Iterable<T>, of: (item: T) => U | undefined): U[] {
-  const all: U[] = [];
+  let all: U[] = [];
   for (const item of items) {
     const one = of(item);
-    if (one !== undefined) all.push(one);
+    if (one !== undefined) all = pushed(all, one);
   }
   return all;
 }

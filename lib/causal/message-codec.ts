@@ -5,7 +5,7 @@
  */
 import { type ByteReader, CodecError } from '../base/byte-reader.ts';
 import type { ByteWriter } from '../base/byte-writer.ts';
-import type { Record, VersionVector } from './record.ts';
+import type { Dot, Record, VersionVector } from './record.ts';
 import { dotBytes, recordBytes, writeRecord } from './record-codec.ts';
 import { isDot, makeVersionVector } from './version-vector.ts';
 
@@ -19,12 +19,14 @@ export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWri
 export function readVersionVector(reader: ByteReader): VersionVector {
   const count = reader.varint();
   reader.need(count * dotBytes);
-  const entries = Array.from({ length: count }, () => ({
-    actor: reader.u48(),
-    stamp: reader.stamp(),
-  }));
-  if (!entries.every(isDot)) throw new CodecError('a version vector has a bad dot');
-  return makeVersionVector(entries);
+  if (count === 1) return [readDot(reader)];
+  return makeVersionVector(Array.from({ length: count }, () => readDot(reader)));
+}
+
+function readDot(reader: ByteReader): Dot {
+  const dot = { actor: reader.u48(), stamp: reader.stamp() };
+  if (!isDot(dot)) throw new CodecError('a version vector has a bad dot');
+  return dot;
 }
 
 export function addRecord(writer: ByteWriter, record: Record): ByteWriter {

@@ -60,7 +60,7 @@ export class PeerService {
     this.#handle(peerKinds.compare, 'read', ({ body }) => reads.compare(body));
     this.#handle(peerKinds.forward, 'coordinate', (request) => this.#forwards.execute(request));
     this.#handle(peerKinds.forwardAll, 'coordinate', (request) =>
-      answerEach(request.body, (body) => this.#forwards.execute({ ...request, body })),
+      answerEach(request.body, (body) => this.#forwards.execute(request, body)),
     );
     this.#handle(peerKinds.scan, 'read', ({ body }) =>
       ownPage(this.#parts, decodeScan(body)).then(encodePage),

@@ -290,14 +290,17 @@ export class RingCoordinator implements Coordinator {
     const context = options?.context;
     const plain = context === undefined && readsNothing(update);
     const routes = plain || context !== undefined ? allRoutes : ownerRoutes;
+    const { sinceMs, mayBeginAnew, cohort } = attempt;
     return this.#write(place, {
       routes: () => routes(this.#parts, place),
       needs,
       repeatable: plain && !this.#options.isBatched,
-      ...attempt,
+      sinceMs,
+      mayBeginAnew,
+      cohort,
       what: { op: 'update', update, context },
       decode: decodeUpdateResult,
-      here: () => this.#here.update(place, update, { ...needs, sinceMs: attempt.sinceMs }, context),
+      here: () => this.#here.update(place, update, { r: needs.r, w: needs.w, sinceMs }, context),
     });
   }
 
@@ -320,9 +323,10 @@ export class RingCoordinator implements Coordinator {
   }
 
   #write<T>(place: Place, plan: ForwardPlan<T>): Later<T> {
-    this.#parts.counts.writes += 1;
-    const [first] = plan.routes();
-    if (first === this.#parts.ring.self) return plan.here();
+    const { counts, ring } = this.#parts;
+    counts.writes += 1;
+    const first = ring.coordinatorOf(place.slot) ?? plan.routes()[0];
+    if (first === ring.self) return plan.here();
     return forward(this.#parts, this.#forwards, place, plan);
   }
 }

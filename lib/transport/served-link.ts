@@ -114,10 +114,10 @@ export class ServedLink implements LinkOwner {
     const from = this.#link?.peerId ?? '';
     const fromHost = this.#link?.remoteHost ?? '';
     const { ms, endedAtMs } = this.#silence;
-    const held = token < endedAtMs && { heldMs: ms };
+    const heldMs = token < endedAtMs ? ms : undefined;
     this.#handledCount += 1;
     outcomeOf(
-      () => handler({ from, fromHost, body, ageMs, ...held }),
+      () => handler({ from, fromHost, body, ageMs, heldMs }),
       (answer) => {
         this.#handledCount -= 1;
         this.#ok(requestId, answer);

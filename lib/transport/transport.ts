@@ -74,7 +74,7 @@ export interface Request {
    * For how long nothing came from the peer after it had sent this, as far as is known: it may
    * have given this node up meanwhile, and asked another one. Left out: the link was not silent.
    */
-  readonly heldMs?: number;
+  readonly heldMs?: number | undefined;
 }
 
 /** Answers now or later. If it throws a RedisError, the caller gets a `refused` with its text. */

@@ -4,12 +4,17 @@
  * it comes in: for clients in the implementations of `Coordinator`, for peers in `PeerService`.
  * Nothing behind those has to copy.
  */
-import { own } from '../../base/bytes.ts';
+import { copied, own } from '../../base/bytes.ts';
 import type { Update } from '../../updates/update.ts';
 import type { PutRequest } from './coordinator.ts';
+import { readsNothing } from './update-core.ts';
 
 export function ownUpdate(update: Update): Update {
-  return 'bytes' in update ? { ...update, bytes: own(update.bytes) } : update;
+  if (!('bytes' in update)) return update;
+  const bytes = copied(update.bytes);
+  return readsNothing(update)
+    ? { kind: 'set', bytes, expireAtMs: update.expireAtMs }
+    : { ...update, bytes };
 }
 
 export function ownRequest(request: PutRequest): PutRequest {

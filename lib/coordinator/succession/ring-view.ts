@@ -262,7 +262,8 @@ export class RingView {
 
   /** Whether every member can do this; see `capabilities.ts`. */
   allCan(capability: Capability): boolean {
-    return this.#lasting.every((member) => this.can(member, capability));
+    for (const member of this.#lasting) if (!this.can(member, capability)) return false;
+    return true;
   }
 
   /**

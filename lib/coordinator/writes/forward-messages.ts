@@ -5,7 +5,6 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { own } from '../../base/bytes.ts';
 import { addVersionVector, readVersionVector } from '../../causal/message-codec.ts';
 import type { VersionVector } from '../../causal/record.ts';
 import { dotBytes } from '../../causal/record-codec.ts';
@@ -64,27 +63,27 @@ export function decodeForward(
   body: Buffer,
 ): Head & { readonly options: ForwardOptions; readonly what: Forwarded } {
   const reader = new ByteReader('a forwarded write', body);
-  const head = decodeHead(reader);
+  const { layout, flushStamp, place } = decodeHead(reader);
   const op = reader.byte();
   const options = { timeoutMs: reader.varint(), w: reader.varint(), r: reader.varint() };
+  return { layout, flushStamp, place, options, what: readForwarded(reader, op, options.w) };
+}
+
+function readForwarded(reader: ByteReader, op: number, w: number): Forwarded {
   switch (op) {
     case ops.update:
     case ops.updateWithContext: {
       const context = op === ops.update ? undefined : readVersionVector(reader);
-      const rest = reader.rest();
-      const update = decodeUpdate(rest);
-      return { ...head, options, what: { op: 'update', update, context } };
+      return { op: 'update', update: decodeUpdate(reader.rest()), context };
     }
     case ops.put: {
       const context = readVersionVector(reader);
       const expireAtMs = reader.instant();
-      const request = { context, expireAtMs, value: reader.rest(), w: options.w };
-      return { ...head, options, what: { op: 'put', request } };
+      return { op: 'put', request: { context, expireAtMs, value: reader.rest(), w } };
     }
     case ops.remove: {
       const context = readVersionVector(reader);
-      const request = { context, expireAtMs: 0, value: undefined, w: options.w };
-      return { ...head, options, what: { op: 'put', request } };
+      return { op: 'put', request: { context, expireAtMs: 0, value: undefined, w } };
     }
     default:
       throw reader.error(`has the unknown operation ${op}`);
@@ -106,7 +105,7 @@ export function encodeUpdateResult(result: UpdateResult): Buffer {
 
 /** What it holds is the caller's. */
 export function decodeUpdateResult(body: Buffer): UpdateResult {
-  const reader = new ByteReader('the result of an update', own(body));
+  const reader = new ByteReader('the result of an update', body);
   const flags = reader.byte();
   const vv = readVersionVector(reader);
   const before = (flags & 2) === 0 ? undefined : readVisible(reader);
@@ -116,7 +115,7 @@ export function decodeUpdateResult(body: Buffer): UpdateResult {
 
 function readVisible(reader: ByteReader): Visible {
   const expireAtMs = reader.instant();
-  return { expireAtMs, bytes: reader.bytes(reader.varint()) };
+  return { expireAtMs, bytes: reader.copy(reader.varint()) };
 }
 
 export function encodeVersionVector(vv: VersionVector): Buffer {

@@ -3,6 +3,7 @@ import { RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import type { Request } from '../../transport/transport.ts';
 import { ownRequest, ownUpdate } from '../common/borrowed.ts';
+import type { UpdateResult } from '../common/coordinator.ts';
 import { tooLate, whileAwaited } from '../common/deadlines.ts';
 import type { Gates } from '../common/gates.ts';
 import { refuseStale } from '../common/heads.ts';
@@ -34,9 +35,12 @@ export class ForwardService {
     this.#gates = gates;
   }
 
-  /** Executed here or refused, never passed on; too late is refused, for its sender gave up. */
-  execute(message: Request): Later<Buffer> {
-    const { from, body, ageMs } = message;
+  /**
+   * Executed here or refused, never passed on; too late is refused, for its sender gave up. `body`:
+   * one of several writes in the message.
+   */
+  execute(message: Request, body: Buffer = message.body): Later<Buffer> {
+    const { from, ageMs } = message;
     const request = decodeForward(body);
     const { options } = request;
     if (ageMs > options.timeoutMs + tokenAgeMs) throw new RedisError(tooLate);
@@ -88,9 +92,10 @@ export class ForwardService {
     const written =
       (plain ? this.#here.overwrite(place, update, options.w) : undefined) ??
       this.#here.update(place, ownUpdate(update), options, context);
-    return after(written, (result) => {
-      const { applied, before, after, vv } = result;
-      return encodeUpdateResult({ applied, before, after: plain ? undefined : after, vv });
-    });
+    return after(written, plain ? encodePlainResult : encodeUpdateResult);
   }
+}
+
+function encodePlainResult({ applied, before, vv }: UpdateResult): Buffer {
+  return encodeUpdateResult({ applied, before, after: undefined, vv });
 }

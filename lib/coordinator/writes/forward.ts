@@ -8,6 +8,7 @@
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import { pushed } from '../../base/lists.ts';
 import type { Place } from '../../records/place.ts';
 import { PeerError } from '../../transport/transport.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
@@ -79,7 +80,7 @@ class Forwarding<T> {
     this.#begunAtMs = parts.system.clock.monotonicMs();
     this.#endAtMs = plan.sinceMs + timeoutMs;
     const leftMs = Math.max(0, this.#endAtMs - this.#begunAtMs);
-    const options = { ...plan.needs, timeoutMs: leftMs * shareOfTime };
+    const options = { r: plan.needs.r, w: plan.needs.w, timeoutMs: leftMs * shareOfTime };
     this.#body = encodeForward(routeHead(parts, place), options, plan.what);
   }
 
@@ -98,7 +99,7 @@ class Forwarding<T> {
       this.#handedOver();
       return;
     }
-    this.#tried.push(member);
+    this.#tried = pushed(this.#tried, member);
     this.#open += 1;
     outcomeOf(
       () => this.#ask(member, leftMs),
@@ -118,8 +119,11 @@ class Forwarding<T> {
     return this.#parts.terms.awaits(member, this.#begunAtMs);
   }
 
+  /** The best of the routes is the coordinator, if there is one; a large ring has many others. */
   #next(): number | undefined {
-    return this.#plan.routes().find((member) => !this.#tried.includes(member));
+    const tried = this.#tried;
+    const first = tried.length === 0 ? this.#parts.ring.coordinatorOf(this.#slot) : undefined;
+    return first ?? this.#plan.routes().find((member) => !tried.includes(member));
   }
 
   /** undefined: for no other member. */
