@@ -25,7 +25,6 @@ import {
   room,
   u48Max,
   varintBytes,
-  view,
   writeU32,
   writeVarint,
 } from '../base/bytes.ts';
@@ -240,9 +239,7 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
   if (at !== undefined && bytes.length > at + hashToLength) {
     const hash = Math.imul(readU32(bytes, at) ^ family, 0x9e3779b1) >>> 0;
     const element = elementWithin(bytes, at + hashToLength);
-    return element < bytes.length
-      ? halfSipHash(hash, secret, view(bytes, element, bytes.length))
-      : hash;
+    return element < bytes.length ? halfSipHash(hash, secret, bytes, element) : hash;
   }
   let hash = 0;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);

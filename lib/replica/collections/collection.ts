@@ -187,7 +187,7 @@ export class Collection {
     this.seen = join(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
     if (covered(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
-    return row.toString('latin1', valueStart, valueEnd);
+    return textIn(row, valueStart, valueEnd);
   }
 
   #decodedValueIn(row: Buffer): string | undefined {
