@@ -61,6 +61,20 @@ export function outcomeOf<T>(
   else value.then(onValue, onError);
 }
 
+/** Starts something for each item. Settles when all are done, or fails with the first that does. */
+export function allOf<T>(items: readonly T[], start: (item: T) => Later<unknown>): Deferred<void> {
+  const done = new Deferred<void>();
+  let left = items.length;
+  const end = (): void => {
+    left -= 1;
+    if (left === 0) done.settle();
+  };
+  const fail = (error: unknown): void => done.fail(error);
+  if (left === 0) done.settle();
+  for (const item of items) outcomeOf(() => start(item), end, fail);
+  return done;
+}
+
 /** A callback for outcomes that make no difference. */
 export function nothing(): void {}
 

@@ -18,7 +18,7 @@
 import { assert } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { own } from '../base/bytes.ts';
+import { copied } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
@@ -168,7 +168,7 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
 
 function replyOf({ ports, session }: Call, body: Buffer, askedAtMs: number): Reply {
   try {
-    const reader = new ByteReader('an answer', own(body));
+    const reader = new ByteReader('an answer', copied(body));
     const reply = readReply(reader, ports.goesOn);
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
@@ -186,7 +186,7 @@ function replyOf({ ports, session }: Call, body: Buffer, askedAtMs: number): Rep
 /** The other side: fills the fresh session of `call` and runs EXEC on it. The body is borrowed. */
 export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   const { session, ownNames } = call;
-  const batch = decodeBatch(own(body));
+  const batch = decodeBatch(copied(body));
   session.db = batch.db;
   session.r = batch.r;
   session.w = batch.w;

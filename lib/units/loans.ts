@@ -9,7 +9,7 @@
  * thousands of keys take their time to be read.
  */
 import { RedisError } from '../base/errors.ts';
-import { Deferred, type Later, nothing } from '../base/later.ts';
+import { after, Deferred, type Later, nothing } from '../base/later.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
 import type { AskingParts, OperationSettings, Parts } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
@@ -79,7 +79,30 @@ export interface Loan {
   renew(): Later<unknown>;
   /** The member that has lent a key, and has decided all its writes so far. */
   lenderOf(place: Place): number | undefined;
+  /** Called once. */
   giveBack(): void;
+}
+
+/** Keys of the borrower itself, which it may use for any time. */
+class OwnLoan implements Loan {
+  readonly id = 0;
+  readonly #self: number;
+  readonly giveBack: () => void;
+
+  constructor(self: number, letGo: () => void) {
+    this.#self = self;
+    this.giveBack = letGo;
+  }
+
+  isInForce(): boolean {
+    return true;
+  }
+
+  renew(): void {}
+
+  lenderOf(): number {
+    return this.#self;
+  }
 }
 
 type BorrowerParts = AskingParts & Pick<Parts, 'succession'>;
@@ -93,7 +116,26 @@ export class Borrower {
     this.#ports = ports;
   }
 
-  async take(places: readonly Place[]): Promise<Loan> {
+  take(places: readonly Place[]): Later<Loan> {
+    const only = places.length === 1 ? places[0] : undefined;
+    return (only && this.#takeOwn(only, places)) ?? this.#takeInOrder(places);
+  }
+
+  /** The usual unit has one key, which this node decides and is free; undefined: not this one. */
+  #takeOwn({ slot }: Place, places: readonly Place[]): Later<Loan> | undefined {
+    const { ring, succession } = this.#parts;
+    const { lent, apart, settled } = this.#ports;
+    const isOwn = ring.coordinatorOf(slot) === ring.self && succession.isLending;
+    const letGo = isOwn && apart.areOpen ? lent.holdIfFree(slot) : undefined;
+    if (letGo === undefined) return undefined;
+    return after(settled(places), () => {
+      if (succession.isLending) return new OwnLoan(ring.self, letGo);
+      letGo();
+      throw new RedisError(ceased);
+    });
+  }
+
+  async #takeInOrder(places: readonly Place[]): Promise<Loan> {
     const { ring, succession, system } = this.#parts;
     const byOwner = new Map<number, Place[]>();
     for (const place of places) {

@@ -2,6 +2,7 @@
  * What a unit of work over a ring decides on: what a quorum holds of its keys, together with what
  * this node holds by the time of the decision.
  */
+import { after, allOf, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import { merge, type Record } from '../causal/record.ts';
 import { holdsCollection, showsSame, withoutFlushed } from '../causal/visible.ts';
@@ -97,17 +98,19 @@ export class QuorumDrafts {
   ): Promise<ReadonlyMap<string, Record>> {
     const { settings } = this.#parts;
     const known = new Map<string, Record>();
-    const readOne = async (place: Place): Promise<void> => {
-      if (place.isElement) return;
+    const readOne = (place: Place): Later<unknown> => {
+      if (place.isElement) return undefined;
       const enough = r ?? settings().quorum(place.db).r;
       const read = (most: number): Promise<Record> =>
         this.#known(place, { most, enough }, loan.lenderOf(place));
-      known.set(place.id, await readToDecide(this.#parts, place, enough, read));
+      const record = readToDecide(this.#parts, place, enough, read);
+      return after(record, (held) => known.set(place.id, held));
     };
     for (let at = 0; at < places.length && life.isOver.pending; at += readsMax) {
-      const reads = places.slice(at, at + readsMax).map(readOne);
+      const done = allOf(places.slice(at, at + readsMax), readOne);
       // Others want the keys, whatever has become of a read.
-      await Promise.race([Promise.all(reads), life.isOver]);
+      life.isOver.tell(done);
+      await done;
     }
     if (!life.isOver.pending) throw late();
     return known;

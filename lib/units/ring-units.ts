@@ -46,6 +46,12 @@ interface Basis {
   readonly loan: Loan;
 }
 
+/** A loan that counts as under way until it is given back. */
+interface Borrowed {
+  readonly loan: Loan;
+  giveBack(): void;
+}
+
 interface Waiting extends Turn {
   /** By the monotonic clock. */
   readonly sinceMs: number;
@@ -233,7 +239,7 @@ export class RingUnits implements Units {
       ? undefined
       : waiting.reduce((most, one) => Math.max(most, one.r ?? 0), 1);
     const beganMs = clock.monotonicMs();
-    const loan = await this.#take(places, life);
+    const { loan, giveBack } = await this.#take(places, life);
     has(places.map(({ slot }) => slot));
     for (const one of waiting) this.#noteWait('queue', one.sinceMs, one.places);
     try {
@@ -251,7 +257,7 @@ export class RingUnits implements Units {
       });
       return waiting.slice(served?.answer ?? 0);
     } finally {
-      loan.giveBack();
+      giveBack();
     }
   }
 
@@ -294,7 +300,7 @@ export class RingUnits implements Units {
    * Only what goes by the lenders of its beginning is under way: a member that takes over waits for
    * that, and lends nothing meanwhile.
    */
-  async #take(places: readonly Place[], life: Life): Promise<Loan> {
+  async #take(places: readonly Place[], life: Life): Promise<Borrowed> {
     const { ring, system, underWay, decisions } = this.#parts;
     while (life.isOver.pending) {
       // While a layout has just been given up, two nodes may take themselves for the first owner.
@@ -314,7 +320,7 @@ export class RingUnits implements Units {
         };
         // By another layout the keys have other lenders.
         const isOfNow = ring.oldest === oldest && loan.isInForce();
-        if (life.isOver.pending && isOfNow) return { ...loan, giveBack };
+        if (life.isOver.pending && isOfNow) return { loan, giveBack };
         giveBack();
       } catch (error) {
         borrowing.end();
@@ -328,17 +334,16 @@ export class RingUnits implements Units {
 
 /** All keys of these units, each once. */
 function placesOf(waiting: readonly Waiting[]): readonly Place[] {
-  const [first, another] = waiting;
-  const isOne = first !== undefined && another === undefined && first.places.length < 2;
-  if (isOne) return first.places;
+  const only = waiting.length === 1 ? waiting[0] : undefined;
+  if (only !== undefined && only.places.length < 2) return only.places;
   const places = flatOf(waiting, (one) => one.places);
   return [...new Map(places.map((place) => [place.id, place])).values()];
 }
 
 /** What units that run together share; it is over when the time of all of them is. */
 function lifeOfAll(waiting: readonly Waiting[]): Life {
-  const [first, ...others] = waiting;
-  if (first !== undefined && others.length === 0) return first.life;
+  const only = waiting.length === 1 ? waiting[0] : undefined;
+  if (only !== undefined) return only.life;
   const isOver = new Deferred<void>();
   let left = waiting.length;
   const end = (): void => {

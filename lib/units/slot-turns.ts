@@ -7,6 +7,8 @@
  * A slot that is only waited for holds up no other unit, unless it is the first: they may be
  * served before.
  */
+import { pushed } from '../base/lists.ts';
+
 export interface Turn {
   /** Of its keys. */
   readonly slots: readonly number[];
@@ -48,14 +50,14 @@ export class SlotTurns<T extends Turn> {
 
   async #begin(first: readonly T[]): Promise<void> {
     let turns = first;
-    while (turns.length > 0) {
+    for (;;) {
       const late: T[] = [];
-      const claimed: number[] = [];
+      let claimed: number[] = [];
       const claim = (slots: readonly number[]): void => {
         for (const slot of slots) {
           if (this.#late.has(slot)) continue;
           this.#late.set(slot, late);
-          claimed.push(slot);
+          claimed = pushed(claimed, slot);
         }
       };
       claim(turns.map(firstSlot));
@@ -66,6 +68,7 @@ export class SlotTurns<T extends Turn> {
         for (const turn of turns) turn.fail(error);
       }
       for (const slot of claimed) this.#late.delete(slot);
+      if (left.length + late.length === 0) return;
       const next = [...left, ...late];
       turns = [...next.filter(({ isAgain }) => isAgain), ...next.filter((turn) => !turn.isAgain)];
       for (const turn of turns) turn.advance?.();

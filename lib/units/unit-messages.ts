@@ -12,8 +12,8 @@ import { ByteWriter } from '../base/byte-writer.ts';
 import type { Head } from '../coordinator/common/heads.ts';
 import {
   addReplicate,
-  decodeReplicateAll,
   type ReplicateRequest,
+  readReplicateAll,
 } from '../coordinator/common/replicate-messages.ts';
 import { type Place, readPlace } from '../records/place.ts';
 
@@ -70,5 +70,6 @@ export function decodeCommit(
   readonly loan: number;
   readonly records: readonly ReplicateRequest[];
 } {
-  return { loan: decodeLoan(body), records: decodeReplicateAll(body.subarray(loanBytes), goesOn) };
+  const reader = new ByteReader('a commit', body);
+  return { loan: reader.u48(), records: readReplicateAll(reader, goesOn) };
 }

@@ -1,14 +1,16 @@
 /** What this node does for units of work that run at other members: it lends keys, and stores. */
-import { emptyBytes, own } from '../base/bytes.ts';
+import { copied, emptyBytes, own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../base/later.ts';
 import { longBytesMin } from '../base/long-turns.ts';
 import { decodeRecord } from '../causal/record-codec.ts';
 import { refuseStale } from '../coordinator/common/heads.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { ReplicateRequest } from '../coordinator/common/replicate-messages.ts';
 import type { Service } from '../coordinator/peer-service.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
+import type { Pending } from '../replica/rows/overlay.ts';
 import type { PeerId } from '../transport/transport.ts';
 import type { KeyWaits } from './key-waits.ts';
 import { Lender, type LoanPorts } from './loans.ts';
@@ -70,7 +72,7 @@ export class UnitService {
     this.#callClients();
     transport.handle(unitKinds.commit, ({ from, body }) => {
       refuse(from, 'keep');
-      return this.#store(from, own(body));
+      return this.#store(from, copied(body));
     });
     this.#keepParcels();
   }
@@ -103,7 +105,7 @@ export class UnitService {
     const { parcels, refuse } = this.#ports;
     transport.handle(unitKinds.commitTaken, ({ from, body }) => {
       refuse(from, 'keep');
-      const { number, taken, commit } = decodeCommitTaken(own(body));
+      const { number, taken, commit } = decodeCommitTaken(copied(body));
       const stored = this.#store(from, commit);
       parcels.keep(number, taken);
       return stored;
@@ -160,6 +162,8 @@ export class UnitService {
       }
     }
     for (const { place, flushStamp } of records) replica.hearFlush(place.db, flushStamp);
+    const written = this.#succeed(from, records);
+    if (written !== undefined) return written.answer(emptyBytes);
     const incoming = records.map(({ place, bytes }) => {
       goesOn();
       return { place, record: decodeRecord(bytes) };
@@ -171,5 +175,13 @@ export class UnitService {
     // It may fail before it is in force.
     if (isLater(stored)) stored.then(decided, decided);
     return after(stored, () => emptyBytes);
+  }
+
+  /** The usual unit has written one value, which is stored as it came; undefined: not this one. */
+  #succeed(from: PeerId, records: readonly ReplicateRequest[]): Pending | undefined {
+    const { replica } = this.#parts;
+    const only = records.length === 1 ? records[0] : undefined;
+    if (only === undefined) return undefined;
+    return replica.elements.absorbing(from, () => replica.applySuccessor(only.place, only.bytes));
   }
 }

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Deferred, isLater, after as onceHere, tell } from '../../lib/base/later.ts';
+import { allOf, Deferred, isLater, after as onceHere, tell } from '../../lib/base/later.ts';
 
 describe('later', () => {
   it('goes on at once with a value that is here', () => {
@@ -10,6 +10,18 @@ describe('later', () => {
         throw new Error('at once');
       }),
     ).to.throw('at once');
+  });
+
+  it('waits for all of several, but not after one has failed', () => {
+    const cells = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
+    const both = allOf([undefined, ...cells.slice(0, 2)], (cell) => cell);
+    const all = allOf(cells, (cell) => cell);
+    cells[0]?.settle();
+    cells[2]?.fail(new Error('the third'));
+    expect(() => all.unwrapped).to.throw('the third');
+    expect(both.pending).to.equal(true);
+    cells[1]?.settle();
+    expect([both.pending, allOf([], () => 1).pending]).to.deep.equal([false, false]);
   });
 
   it('takes no record for a value to come, even one with a `then`', () => {

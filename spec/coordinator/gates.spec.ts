@@ -27,6 +27,17 @@ describe('gates', () => {
     expect(begun).to.deep.equal(['a', 'b', 'c']);
   });
 
+  it('are held at once where they are free, and by one holder only', () => {
+    const gates = new Gates();
+    const begun: number[] = [];
+    const letGo = gates.holdIfFree(7);
+    expect(gates.holdIfFree(7)).to.equal(undefined);
+    for (const slot of [7, 8]) void gates.pass(slot, () => begun.push(slot));
+    expect(begun).to.deep.equal([8]);
+    letGo?.();
+    expect([begun, gates.areOpen]).to.deep.equal([[8, 7], true]);
+  });
+
   it('give a second holder its turn between those who came before and after it', async () => {
     const gates = new Gates();
     const begun: string[] = [];

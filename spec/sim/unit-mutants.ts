@@ -40,7 +40,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/units/ring-units.ts',
-        find: '    } finally {\n      loan.giveBack();\n    }',
+        find: '    } finally {\n      giveBack();\n    }',
         replace: '    } finally {\n    }',
       },
     ],

@@ -46,6 +46,13 @@ export class Gates {
     return operation();
   }
 
+  /** Holds the slot from now on, if it is free; the answer lets go of it, and is called once. */
+  holdIfFree(slot: number): (() => void) | undefined {
+    if (this.#held.has(slot)) return undefined;
+    this.#held.set(slot, new Fifo());
+    return () => this.#release(slot);
+  }
+
   /** Holds these slots until what `body` returns has settled. */
   async hold<T>(slots: readonly number[], body: () => Later<T>): Promise<T> {
     const wanted = [...new Set(slots)].sort((a, b) => a - b);

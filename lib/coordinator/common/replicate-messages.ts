@@ -11,6 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { own, stampBytes, varintBytes } from '../../base/bytes.ts';
+import { pushed } from '../../base/lists.ts';
 import { addRecord } from '../../causal/message-codec.ts';
 import type { Record } from '../../causal/record.ts';
 import { decodeRecord, recordBytes } from '../../causal/record-codec.ts';
@@ -66,14 +67,20 @@ export const replicated = {
   refused: 2,
 } as const;
 
-/** `goesOn`: called with each. */
-export function decodeReplicateAll(body: Buffer, goesOn?: () => void): readonly ReplicateRequest[] {
-  const reader = new ByteReader('a replicateAll request', body);
-  const requests: ReplicateRequest[] = [];
+export function decodeReplicateAll(body: Buffer): readonly ReplicateRequest[] {
+  return readReplicateAll(new ByteReader('a replicateAll request', body));
+}
+
+/** Up to the end of the message. `goesOn`: called with each. */
+export function readReplicateAll(
+  reader: ByteReader,
+  goesOn?: () => void,
+): readonly ReplicateRequest[] {
+  let requests: ReplicateRequest[] = [];
   while (!reader.isAtEnd) {
     goesOn?.();
     const bytes = reader.varint();
-    requests.push(readReplicate(reader, reader.at + bytes));
+    requests = pushed(requests, readReplicate(reader, reader.at + bytes));
   }
   return requests;
 }

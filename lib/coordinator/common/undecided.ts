@@ -6,7 +6,7 @@
  * One that turns out to lack something when it is to decide begins a line for its key. Later ones
  * join that, and get what they lack meanwhile, but decide in their order.
  */
-import type { Deferred } from '../../base/later.ts';
+import type { Deferred, Later } from '../../base/later.ts';
 import type { Place } from '../../records/place.ts';
 
 export class Undecided {
@@ -45,7 +45,11 @@ export class Undecided {
   }
 
   /** Settles once those that are under way now have decided. */
-  async settled(places: readonly Place[]): Promise<void> {
+  settled(places: readonly Place[]): Later<void> {
+    return places.some((place) => this.has(place)) ? this.#decided(places) : undefined;
+  }
+
+  async #decided(places: readonly Place[]): Promise<void> {
     for (const { id } of places) {
       const writes = this.#writes.get(id);
       if (writes !== undefined) for (const write of [...writes]) await write;

@@ -26,7 +26,7 @@ export interface ElementsRequest {
   readonly head: Place;
   readonly behind: Buffer;
   /** How many elements the sender has in memory: it is worth having them ready elsewhere too. */
-  readonly ready?: number;
+  readonly ready?: number | undefined;
   /** What the sender holds in the slot of the key: a member that holds the same has nothing new. */
   readonly slotHash?: Hash64 | undefined;
 }
@@ -50,6 +50,7 @@ export function encodeElementsRequest(request: ElementsRequest): Buffer {
   return writer.done();
 }
 
+/** What it holds is the caller's. */
 export function decodeElementsRequest(body: Buffer): ElementsRequest {
   const reader = new ByteReader('a request for elements', body);
   const known = reader.u48();

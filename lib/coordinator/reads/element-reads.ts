@@ -4,8 +4,10 @@
  * after a change of the first owner, or of anything else, they send what they hold, which is merged
  * here. Before all of a large collection is sent, the hashes of its slot are compared.
  */
+import { copied } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import type { Hash64 } from '../../base/keyed-hash.ts';
+import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { Record } from '../../causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../causal/record-codec.ts';
@@ -84,7 +86,9 @@ export class ElementReads {
       }
       asked.push(member);
       open += 1;
+      const patience = hedge.add({ waited: () => done.pending && askNext() });
       const close = (isAnswer: boolean): void => {
+        patience.cancel();
         open -= 1;
         if (member === source) isSourceOpen = false;
         if (answered >= needed && !isSourceOpen) done.settle(isSame);
@@ -104,20 +108,25 @@ export class ElementReads {
           else close(false);
         },
       );
-      hedge.add({ waited: () => done.pending && askNext() });
     };
     for (let count = 0; count < needed; count += 1) askNext();
     return done;
   }
 
   /** False: it had nothing new. The first that asks reads everything, and others wait for that. */
-  async #takeFrom(member: number, head: Place): Promise<boolean> {
+  #takeFrom(member: number, head: Place): Later<boolean> {
     // After a failed commit this node may lack what it has told the member itself.
     const name = `${member} ${this.#parts.replica.actors.epoch} ${head.id}`;
-    const underWay = this.#readings.get(name);
-    if (underWay !== undefined) await underWay;
-    if (this.#known.has(name)) return this.#read(member, head, name);
-    const reading = this.#read(member, head, name);
+    const underWay = this.#readings.size === 0 ? undefined : this.#readings.get(name);
+    return after(underWay, () => {
+      const known = this.#known.get(name);
+      if (known === undefined) return this.#readFirst(member, head, name);
+      return this.#readNews(member, head, name, known);
+    });
+  }
+
+  async #readFirst(member: number, head: Place, name: string): Promise<boolean> {
+    const reading = this.#readAll(member, head, name);
     this.#readings.set(name, reading);
     try {
       return await reading;
@@ -126,19 +135,20 @@ export class ElementReads {
     }
   }
 
-  async #read(member: number, head: Place, name: string): Promise<boolean> {
-    const from = this.#parts.ring.idOf(member);
-    const known = this.#known.get(name);
-    if (known !== undefined) {
-      const changed = await this.#ask(member, head, known, fromTheFirst);
-      if (changed.number === 0) return false;
-      if (!changed.hasMore) {
-        await this.#merge(from, head, changed.elements);
-        this.#remember(name, changed.number);
-        return true;
-      }
+  #readNews(member: number, head: Place, name: string, known: number): Later<boolean> {
+    return this.#ask(member, head, known, fromTheFirst).then(({ number, hasMore, elements }) => {
+      if (number === 0) return false;
       // So much is new that everything is sent, but this node may have heard of it in another way.
-    }
+      if (hasMore) return this.#readAll(member, head, name);
+      return this.#merge(this.#parts.ring.idOf(member), head, elements).then(() => {
+        this.#remember(name, number);
+        return true;
+      });
+    });
+  }
+
+  async #readAll(member: number, head: Place, name: string): Promise<boolean> {
+    const from = this.#parts.ring.idOf(member);
     let page = await this.#compare(member, head);
     const { number } = page;
     for (;;) {
@@ -149,7 +159,7 @@ export class ElementReads {
       ]);
       if (next === undefined) break;
       // One of an earlier version begins anew whenever something changes.
-      if (next.number !== number) return this.#read(member, head, name);
+      if (next.number !== number) return this.#readAll(member, head, name);
       page = next;
     }
     this.#remember(name, number);
@@ -162,11 +172,13 @@ export class ElementReads {
    * a large collection is read.
    */
   async #compare(member: number, head: Place): Promise<ElementsPage> {
-    const { timers } = this.#parts.system;
+    const { ring, system, trees } = this.#parts;
     for (let left = looksMax; ; left -= 1) {
-      const page = await this.#ask(member, head, 0, fromTheFirst, true);
+      const isStored = ring.allCan('same-slot') && (await this.#isStored(head));
+      const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
+      const page = await this.#ask(member, head, 0, fromTheFirst, slotHash);
       if (!page.hasMore || left === 1) return page;
-      await pause(timers, lookAgainMs);
+      await pause(system.timers, lookAgainMs);
     }
   }
 
@@ -176,27 +188,20 @@ export class ElementReads {
     if (size > knownMax && oldest !== undefined) this.#known.delete(oldest.key);
   }
 
-  /** `compares`: the answer may be that both hold the same, for which nothing has to be read. */
-  async #ask(
+  /** With a `slotHash` the answer may be that both hold the same, for which nothing is read. */
+  #ask(
     member: number,
     head: Place,
     known: number,
     behind: Buffer,
-    compares = false,
-  ): Promise<ElementsPage> {
-    const { ring, transport, replica, trees } = this.#parts;
-    const mayCompare = ring.allCan('same-slot');
-    const isStored = mayCompare && compares && (await this.#isStored(head));
-    const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
-    const ready = replica.elements.collections.countOf(head);
-    const more = mayCompare ? { ready, slotHash } : {};
-    const body = encodeElementsRequest({ known, head, behind, ...more });
-    const timeoutMs = timeoutFor(this.#parts, 0);
-    return decodeElementsPage(
-      await transport
-        .call(ring.idOf(member), peerKinds.elements, body, timeoutMs)
-        .then((answer) => Buffer.from(answer)),
-    );
+    slotHash?: Hash64,
+  ): Deferred<ElementsPage> {
+    const { ring, transport, replica } = this.#parts;
+    const ready = ring.allCan('same-slot') ? replica.elements.collections.countOf(head) : undefined;
+    const body = encodeElementsRequest({ known, head, behind, ready, slotHash });
+    return transport
+      .call(ring.idOf(member), peerKinds.elements, body, timeoutFor(this.#parts, 0))
+      .then((answer) => decodeElementsPage(copied(answer)));
   }
 
   /** Whether what this node has decided on the elements is in its storage; false: it has failed. */

@@ -1,6 +1,7 @@
 /** Answers another owner that has to know all elements of a key (element-reads.ts). */
-import { copied, own } from '../../base/bytes.ts';
+import { copied } from '../../base/bytes.ts';
 import { isSame } from '../../base/keyed-hash.ts';
+import type { Later } from '../../base/later.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { encodeRecord } from '../../causal/record-codec.ts';
 import { withoutFlushed } from '../../causal/visible.ts';
@@ -34,22 +35,29 @@ export class ElementService {
     this.#parts = parts;
   }
 
-  async answer(from: PeerId, body: Buffer): Promise<Buffer> {
-    return encodeElementsPage(await this.#pageFor(from, decodeElementsRequest(own(body))));
-  }
-
-  async #pageFor(from: PeerId, request: ElementsRequest): Promise<ElementsPage> {
-    const { known, head, behind, ready = 0, slotHash } = request;
-    const { replica, trees } = this.#parts;
-    const { news } = replica.elements;
+  answer(from: PeerId, body: Buffer): Later<Buffer> {
+    const request = decodeElementsRequest(body);
+    const { known, head, behind, ready = 0 } = request;
+    const { replica } = this.#parts;
     const isFirst = behind.length === 0;
     if (isFirst) replica.readAhead.want(head, ready);
     // What changes while a reading goes on is told the next time.
-    const since = isFirst ? news.since(head.id, from, known) : undefined;
-    if (since?.isSame === true) return nothingNew;
-    const number = isFirst ? news.begin(head.id, from) : known;
-    if (since !== undefined) {
-      const elements = await this.#changed(head, since.elements);
+    const since = isFirst ? replica.elements.news.since(head.id, from, known) : undefined;
+    if (since?.isSame === true) return encodeElementsPage(nothingNew);
+    return this.#pageFor(from, request, since?.elements).then(encodeElementsPage);
+  }
+
+  /** `changed`: the elements that are new to the member, if that is known. */
+  async #pageFor(
+    from: PeerId,
+    { known, head, behind, slotHash }: ElementsRequest,
+    changed: readonly string[] | undefined,
+  ): Promise<ElementsPage> {
+    const { replica, trees } = this.#parts;
+    const isFirst = behind.length === 0;
+    const number = isFirst ? replica.elements.news.begin(head.id, from) : known;
+    if (changed !== undefined) {
+      const elements = await this.#changed(head, changed);
       if (elements !== undefined) return { number, hasMore: false, elements };
     }
     if (!replica.rows.mayHoldElements(head)) return { number, hasMore: false, elements: [] };

@@ -144,7 +144,7 @@ export class WriteCoordinator {
   }
 
   /** Settles once the writes of these keys that are under way here have decided. */
-  settled(places: readonly Place[]): Promise<void> {
+  settled(places: readonly Place[]): Later<void> {
     return this.#tools.undecided.settled(places);
   }
 

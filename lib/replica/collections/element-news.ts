@@ -22,6 +22,7 @@ const changesMax = 5000;
 /** Changes noted of all keys. */
 const notedMax = 200_000;
 const ofKey = '';
+const noChanges = { isSame: true, elements: [] } as const;
 
 export class ElementNews {
   readonly #random: Random;
@@ -49,10 +50,10 @@ export class ElementNews {
     const news = this.#news.get(key)?.get(asker);
     const told = news === undefined ? -1 : number - news.first;
     if (news === undefined || told < 0 || told > news.changes.length) return undefined;
+    if (told === news.changes.length) return noChanges;
     const elements = new Set(news.changes.slice(told));
-    const isSame = elements.size === 0;
     elements.delete(ofKey);
-    return { isSame, elements: [...elements] };
+    return { isSame: false, elements: [...elements] };
   }
 
   /** The number for a member; call it before the elements are read for it. */
