@@ -105,6 +105,8 @@ export class UnitView implements Coordinator, UnitChanges {
   drafts: Draft[];
   /** The same by text, once there are many: most units have one. */
   #byText: Map<string, Draft> | undefined;
+  /** Opened last: commands on one key come in runs. */
+  #last: Draft | undefined;
   /** The elements that the unit has opened. */
   #elements: Draft[] = [];
   /** The same by the ids of their places, once there are many. */
@@ -265,6 +267,7 @@ export class UnitView implements Coordinator, UnitChanges {
     this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
     this.drafts = this.drafts.filter(({ place }) => !dbs.includes(place.db));
     this.#byText = undefined;
+    this.#last = undefined;
     this.#elements = this.#elements.filter(({ place }) => !dbs.includes(place.db));
     this.#elementsById = undefined;
     const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.place.db);
@@ -298,7 +301,10 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   #open(db: number, key: Buffer): Draft {
-    return this.#find(db, key) ?? this.#take(db, key);
+    if (this.#last?.place.isOf(db, key) !== true) {
+      this.#last = this.#find(db, key) ?? this.#take(db, key);
+    }
+    return this.#last;
   }
 
   #find(db: number, key: Buffer): Draft | undefined {
