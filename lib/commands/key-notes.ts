@@ -24,14 +24,18 @@ export function tellMiss(call: Call, key: Buffer, db = call.session.db): void {
   else unit.onCommit(tell);
 }
 
-/** Notes a key for WAIT, before its write begins. Not needed in a ring of one member. */
+/**
+ * Notes a key for WAIT, before its write begins. Not needed in a ring of one member, nor for the
+ * client of another node.
+ */
 export function noteWrite(
   { session, coordinator, ports }: Call,
   db: number,
   key: Buffer,
   w: number | undefined = session.w,
 ): void {
-  if (!ports.severalMembers) return;
-  session.written ??= new WrittenKeys();
-  session.written.note(db, key, w ?? coordinator.quorum(db).w);
+  const client = session.caller ?? session;
+  if (!ports.severalMembers || client.isElsewhere) return;
+  client.written ??= new WrittenKeys();
+  client.written.note(db, key, w ?? coordinator.quorum(db).w);
 }

@@ -97,6 +97,8 @@ export class Session implements Recipient {
 
   /** The session in which its scripts run their commands. */
   inScripts: Session | undefined;
+  /** Of such a session: the one whose scripts these are. */
+  caller: Session | undefined;
   /** The random numbers of the last script follow from it. */
   scriptSeed = 0;
 

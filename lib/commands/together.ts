@@ -165,7 +165,8 @@ export function delegateOne(
   args: readonly Buffer[],
   keys: readonly Buffer[],
 ): Later<Reply> {
-  for (const key of keys) noteWrite(call, call.session.db, key);
+  const onlyReads = call.ownNames.find(args)?.mayWrite === false;
+  if (!onlyReads) for (const key of keys) noteWrite(call, call.session.db, key);
   return after(delegate(call, peer, { watched: [], commands: [args], isCounted: true }), onlyReply);
 }
 

@@ -20,11 +20,14 @@ export class WrittenKeys {
   #bytes = 0;
   /** The fewest holders of keys that there was no room for. */
   #holdersOfOthers = Number.POSITIVE_INFINITY;
+  /** The lowest W of all writes. */
+  #leastW = Number.POSITIVE_INFINITY;
   /** Counts writes: an answer from before a write says nothing about it. */
   #writes = 0;
 
   /** A write of the key begins, which will wait for `w` copies. The key is borrowed. */
   note(db: number, key: Buffer, w: number): void {
+    this.#leastW = Math.min(this.#leastW, w);
     // This changes nothing, and connections that write so many keys seldom use WAIT.
     if (w >= this.#holdersOfOthers) return;
     const text = keyText(db, key);
@@ -54,7 +57,7 @@ export class WrittenKeys {
 
   async #askFor(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {
     const writes = this.#writes;
-    const count = await holdersOf(coordinator, text);
+    const count = await holdersOf(coordinator, text, this.#leastW);
     if (writes !== this.#writes || !this.#holders.has(text)) return;
     if (count < membersCount) this.#holders.set(text, count);
     else {
@@ -65,11 +68,11 @@ export class WrittenKeys {
 }
 
 /** If no member can be asked, one holder is all that is certain. */
-async function holdersOf(coordinator: Coordinator, text: string): Promise<number> {
+async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
   const dbEnd = text.indexOf(':');
   const key = fromMapKey(text.slice(dbEnd + 1));
   try {
-    return await coordinator.holders(Number(text.slice(0, dbEnd)), key);
+    return await coordinator.holders(Number(text.slice(0, dbEnd)), key, w);
   } catch (error) {
     if (error instanceof RedisError) return 1;
     throw error;

@@ -2,9 +2,6 @@
  * DYN.EXPLAIN: which version of a key, or of an element, each owner holds, and which hints are
  * under way.
  */
-import { RedisError } from '../base/errors.ts';
-import type { Later } from '../base/later.ts';
-import { emptyRecord, merge, type Record } from '../causal/record.ts';
 import type { Place } from '../records/place.ts';
 import type { HintKind } from '../records/standing.ts';
 import { askAll } from './common/ask-all.ts';
@@ -13,9 +10,9 @@ import { readHead } from './common/heads.ts';
 import { holdingOf, nothingHeld } from './common/holding.ts';
 import type { AskingParts, Parts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
-import { decodeReadAnswer, encodeRead, versionOf } from './reads/read-messages.ts';
+import { encodeRead } from './reads/read-messages.ts';
 
-type KnowledgeParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring'>;
+export type KnowledgeParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring' | 'trees'>;
 
 /** The knowledge of one member. Sent as JSON, because speed does not matter here. */
 export interface Knowledge {
@@ -23,6 +20,20 @@ export interface Knowledge {
   readonly version: string | null;
   readonly siblings: number;
   readonly hints: readonly { readonly target: string; readonly kind: HintKind }[];
+  /** Of all that it holds in the slot; left out while that is not known, and by older members. */
+  readonly slotHash?: string | undefined;
+}
+
+/** The knowledge of each member that answers. */
+export async function knowledgeOfAll(
+  parts: AskingParts & KnowledgeParts,
+  place: Place,
+): Promise<ReadonlyMap<number, Knowledge>> {
+  const answers = await askAll(parts, peerKinds.explain, requestFor(parts, place), {
+    here: () => ownKnowledge(parts, place),
+    decode: (body) => JSON.parse(body.toString()) as Knowledge,
+  });
+  return new Map(answers.map(({ member, answer }) => [member, answer]));
 }
 
 export async function explain(
@@ -30,11 +41,7 @@ export async function explain(
   place: Place,
 ): Promise<Explanation> {
   const { ring } = parts;
-  const answers = await askAll(parts, peerKinds.explain, requestFor(parts, place), {
-    here: () => ownKnowledge(parts, place),
-    decode: (body) => JSON.parse(body.toString()) as Knowledge,
-  });
-  const known = new Map(answers.map(({ member, answer }) => [member, answer]));
+  const known = await knowledgeOfAll(parts, place);
   return {
     slot: place.slot,
     partition: ring.partitionOf(place.slot),
@@ -45,8 +52,8 @@ export async function explain(
       version: known.get(owner)?.version ?? undefined,
       siblings: known.get(owner)?.siblings ?? 0,
     })),
-    hints: answers.flatMap(({ member, answer }) =>
-      answer.hints.map(({ target, kind }) => ({
+    hints: [...known].flatMap(([member, { hints }]) =>
+      hints.map(({ target, kind }) => ({
         holder: ring.nameOf(member),
         target: ring.nameOf(ring.numberOf(target) ?? -1) || target,
         kind,
@@ -56,40 +63,21 @@ export async function explain(
 }
 
 export async function ownKnowledge(parts: KnowledgeParts, place: Place): Promise<Knowledge> {
-  const { ring, replica, hints } = parts;
+  const { ring, replica, hints, trees } = parts;
   const targets = ring.members.map((_, member) => ring.idBytesOf(member));
   const { version, siblings } = ring.isOwner(place.slot)
     ? await holdingOf(replica, parts.mac, place)
     : nothingHeld;
   const listed = await hints.list(place, targets);
+  const hash = trees.complete ? trees.slot(place.slot) : undefined;
   return {
+    slotHash: hash && `${hash.low} ${hash.high}`,
     version: version ?? null,
     siblings,
     hints: listed.map(([target, kind]) => ({ target: target.toString('hex'), kind })),
   };
 }
 
-function requestFor(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Buffer {
+export function requestFor(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Buffer {
   return encodeRead(readHead(parts, place), 'whole', Buffer.alloc(0));
-}
-
-/** Counts the owners that hold everything any reachable member knows of the key, hints included. */
-export async function holders(parts: AskingParts & KnowledgeParts, place: Place): Promise<number> {
-  const { ring, replica, hints, mac } = parts;
-  const owners = ring.ownersOf(place.slot);
-  const targets = owners.map((owner) => ring.idBytesOf(owner));
-  const answers = await askAll(parts, peerKinds.read, requestFor(parts, place), {
-    here: (): Later<Record | undefined> =>
-      ring.isOwner(place.slot) ? replica.readRecord(place) : hints.read(targets, place),
-    decode: (body): Record | undefined => {
-      const answer = decodeReadAnswer(body);
-      return answer.kind === 'record' ? answer.record : undefined;
-    },
-  });
-  const known = answers.flatMap(({ answer }) => (answer === undefined ? [] : [answer]));
-  const held = answers.filter(({ member }) => owners.includes(member));
-  if (held.length === 0) throw new RedisError('CLUSTERDOWN need 1 replica, 0 reachable');
-  const newest = versionOf(known.reduce(merge, emptyRecord), mac);
-  const isComplete = (record: Record): boolean => versionOf(record, mac).equals(newest);
-  return held.filter(({ answer }) => answer !== undefined && isComplete(answer)).length;
 }

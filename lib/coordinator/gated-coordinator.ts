@@ -115,8 +115,8 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.coordinatorOf(db, keys);
   }
 
-  holders(db: number, key: Buffer): Later<number> {
-    return this.#inside.holders(db, key);
+  holders(db: number, key: Buffer, w: number): Later<number> {
+    return this.#inside.holders(db, key, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {

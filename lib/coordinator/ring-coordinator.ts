@@ -26,7 +26,8 @@ import type {
 import type { Parts, Quorum } from './common/parts.ts';
 import { allRoutes, isCoordinatedHere, ownerRoutes } from './common/routes.ts';
 import { readsNothing } from './common/update-core.ts';
-import { explain, holders } from './explain.ts';
+import { explain } from './explain.ts';
+import { holders } from './holders.ts';
 import type { OwnSlots } from './own-slots.ts';
 import { countSiblings, type DigestReads, shownOf } from './reads/digest-reads.ts';
 import { QuorumRead } from './reads/quorum-read.ts';
@@ -246,8 +247,8 @@ export class RingCoordinator implements Coordinator {
     return first === undefined || first === ring.self ? 'here' : { peer: ring.idOf(first) };
   }
 
-  holders(db: number, key: Buffer): Later<number> {
-    return holders(this.#parts, this.#parts.locator.locate(db, key));
+  holders(db: number, key: Buffer, w: number): Later<number> {
+    return holders(this.#parts, this.#parts.locator.locate(db, key), w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {

@@ -280,8 +280,8 @@ export class UnitView implements Coordinator, UnitChanges {
     return 'here';
   }
 
-  holders(db: number, key: Buffer): Later<number> {
-    return this.#ground.outside.holders(db, key);
+  holders(db: number, key: Buffer, w: number): Later<number> {
+    return this.#ground.outside.holders(db, key, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {

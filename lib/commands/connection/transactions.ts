@@ -229,7 +229,7 @@ function execApart(
 
 function noteWrites(call: Call, queue: readonly QueuedCommand[]): void {
   for (const { entry, args } of queue) {
-    if (!entry.writes) continue;
+    if (!entry.mayWrite) continue;
     for (const key of entry.keysOf(args)) noteWrite(call, call.session.db, key);
   }
 }

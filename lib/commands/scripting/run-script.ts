@@ -189,7 +189,7 @@ function scriptSession(session: Session, nowMs: number): Session {
   own.db = session.db;
   own.r = session.r;
   own.w = session.w;
-  own.written = session.written;
+  own.caller = session;
   own.turnAtMs = nowMs;
   return own;
 }

@@ -140,8 +140,8 @@ export interface Coordinator {
 
   /** The first healthy owner of all these keys. */
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator;
-  /** The number of members that hold everything a quorum knows of the key. */
-  holders(db: number, key: Buffer): Later<number>;
+  /** How many members hold everything a quorum knows of a key that was written with this W. */
+  holders(db: number, key: Buffer, w: number): Later<number>;
   owners(db: number, key: Buffer): readonly string[];
   /**
    * The place of this node among the owners of the key. The first one (0) coordinates its writes;

@@ -1,0 +1,84 @@
+/** WAIT over a ring, behind each way in which a connection can write. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+type Request = readonly [string, ...(string | number)[]];
+
+const setting = "redis.call('SET', KEYS[1] or ARGV[1], 1)";
+const library = `#!lua name=waits
+redis.register_function('put', function(keys) return redis.call('SET', keys[1], 1) end)`;
+
+/** Each begins with a list under the key. */
+const ways: { readonly [way: string]: (key: string) => readonly Request[] } = {
+  SET: (key) => [['SET', key, 1]],
+  MSETNX: (key) => [['MSETNX', `${key}:a`, 1, `${key}:b`, 2]],
+  DEL: (key) => [['DEL', key]],
+  EXPIRE: (key) => [['EXPIRE', key, 1000]],
+  RENAME: (key) => [['RENAME', key, `${key}:new`]],
+  COPY: (key) => [['COPY', key, `${key}:new`]],
+  MOVE: (key) => [['MOVE', key, 1]],
+  SORT: (key) => [['SORT', key, 'STORE', `${key}:new`]],
+  RPUSH: (key) => [['RPUSH', key, 3]],
+  BLPOP: (key) => [['BLPOP', key, 1]],
+  BLMOVE: (key) => [['BLMOVE', key, `${key}:new`, 'LEFT', 'LEFT', 1]],
+  XADD: (key) => [['XADD', `${key}:new`, '*', 'f', 1]],
+  PFADD: (key) => [['PFADD', `${key}:new`, 1]],
+  'a transaction': (key) => [['MULTI'], ['SET', key, 1], ['EXEC']],
+  'a script': (key) => [['EVAL', setting, 1, key]],
+  'a script that declares no key': (key) => [['EVAL', setting, 0, key]],
+  'a script in a transaction': (key) => [['MULTI'], ['EVAL', setting, 1, key], ['EXEC']],
+  'a function': (key) => [['FCALL', 'put', 1, key]],
+};
+
+function clientAt(ring: SimRing, node: number): (request: Request) => Promise<unknown> {
+  const session = ring.session(node);
+  return (request) => ring.time.run(Promise.resolve(ring.begin(node, session, ...request)));
+}
+
+describe('WAIT in a ring with a node down', () => {
+  let ring: SimRing;
+  before(async () => {
+    ring = await new SimRing(47, { nodes: 3 }).found();
+    await ring.run(0, 'FUNCTION', 'LOAD', library);
+    ring.crash(2, 'process');
+    await ring.time.advance(5000);
+  });
+
+  it('does not ask about keys that a connection has only read', async () => {
+    await ring.run(0, 'HSET', 'read', 'field', 1);
+    for (const node of [0, 1]) {
+      const run = clientAt(ring, node);
+      expect(await run(['HLEN', 'read'])).to.equal(1);
+      expect(await run(['WAIT', 2, 50]), `at n${node + 1}`).to.equal(2);
+    }
+  });
+
+  for (const [way, requests] of Object.entries(ways)) {
+    it(`counts one other copy behind ${way} as the first write of a connection`, async () => {
+      for (const node of [0, 1]) {
+        const key = `key of ${way}`;
+        await ring.run(node, 'FLUSHALL');
+        await ring.run(node, 'RPUSH', key, 1, 2);
+        const run = clientAt(ring, node);
+        for (const request of requests(key)) expect(String(await run(request))).not.to.match(/^-/);
+        expect(await run(['WAIT', 2, 50]), `at n${node + 1}`).to.equal(1);
+      }
+    });
+  }
+});
+
+describe('WAIT behind a change of elements', () => {
+  it('counts an owner that has the key only once it has the change too', async () => {
+    const ring = await new SimRing(48, { nodes: 3 }).found();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'cart')) as readonly string[];
+    const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    const run = clientAt(ring, second);
+    await run(['SADD', 'cart', 'milk']);
+    expect(await run(['WAIT', 2, 1000])).to.equal(2);
+    ring.cut(first, third);
+    await run(['SADD', 'cart', 'bread']);
+    expect(await run(['WAIT', 2, 100])).to.equal(1);
+    ring.mend(first, third);
+    expect(await run(['WAIT', 2, 30_000])).to.equal(2);
+  });
+});
