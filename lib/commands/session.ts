@@ -97,7 +97,7 @@ export class Session implements Recipient {
 
   /** The session in which its scripts run their commands. */
   inScripts: Session | undefined;
-  /** Of such a session: the one whose scripts these are. */
+  /** The session for which this one runs commands, as that of scripts does. */
   caller: Session | undefined;
   /** The random numbers of the last script follow from it. */
   scriptSeed = 0;

@@ -70,6 +70,7 @@ async function moveApart(
 /** Stands for the client until the item has arrived. */
 function carrierFor({ ports, session }: Call): Session {
   const carrier = sessionOfPeer(ports);
+  carrier.caller = session;
   carrier.db = session.db;
   carrier.r = session.r;
   carrier.w = session.w;
