@@ -5,7 +5,8 @@
  *
  * Records lie in the order of their slots, so to search a database for names takes as long as to
  * read all keys of all databases. The names that are known are asked for instead, and the search is
- * left for when these are not as many as the ring counts.
+ * left for when these are not as many as the ring counts. While a node is down that count is an
+ * estimate, so a call does not look at it if its function is among the known ones.
  */
 import { RedisError } from '../base/errors.ts';
 import { type Coordinator, pageKeysMax } from '../coordinator/common/coordinator.ts';
@@ -27,6 +28,9 @@ export interface KnownLibrary {
 
 export type Libraries = ReadonlyMap<string, KnownLibrary>;
 
+/** Which libraries are read: those whose names are known, or all. */
+type Extent = 'known' | 'all';
+
 interface Reading {
   /** How many changes this node had heard of when it began. */
   readonly changes: number;
@@ -39,14 +43,16 @@ export class FunctionCache {
   /** Libraries that were there or have been spoken of. */
   readonly #names = new Set<string>();
   #changes = 0;
-  #reading: Reading | undefined;
-  #isCurrent = false;
+  readonly #readings = new Map<Extent, Reading>();
+  /** Of what was read last; undefined: there has been a change since. */
+  #extent: Extent | undefined;
   #readAtMs = 0;
 
-  /** What is compiled, if it still counts. */
-  current(clock: Clock): Libraries | undefined {
-    const isFresh = clock.monotonicMs() - this.#readAtMs < freshMs;
-    return this.#isCurrent && isFresh ? this.#libraries : undefined;
+  /** What is compiled, if it still counts. `wanted`: the one function that is needed. */
+  current(clock: Clock, wanted?: string): Libraries | undefined {
+    const isFresh = this.#extent !== undefined && clock.monotonicMs() - this.#readAtMs < freshMs;
+    const isEnough = this.#extent === 'all' || libraryWith(this.#libraries, wanted) !== undefined;
+    return isFresh && isEnough ? this.#libraries : undefined;
   }
 
   /** Of libraries that are there, and of some that were. */
@@ -58,35 +64,44 @@ export class FunctionCache {
   changed(names: Iterable<string>): void {
     for (const name of names) this.#names.add(name);
     this.#changes += 1;
-    this.#isCurrent = false;
+    this.#extent = undefined;
+  }
+
+  /** As they are stored now; `wanted` as above. */
+  read(coordinator: Coordinator, clock: Clock, wanted?: string): Promise<Libraries> {
+    if (wanted === undefined) return this.#shared('all', coordinator, clock);
+    return this.#shared('known', coordinator, clock).then((known) =>
+      libraryWith(known, wanted) === undefined ? this.read(coordinator, clock) : known,
+    );
   }
 
   /** Callers share one reading while nothing changes. */
-  read(coordinator: Coordinator, clock: Clock): Promise<Libraries> {
+  #shared(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
     const changes = this.#changes;
-    if (this.#reading?.changes === changes) return this.#reading.libraries;
-    const reading = { changes, libraries: this.#read(coordinator, clock) };
-    this.#reading = reading;
+    const begun = this.#readings.get(extent);
+    if (begun?.changes === changes) return begun.libraries;
+    const reading = { changes, libraries: this.#read(extent, coordinator, clock) };
+    this.#readings.set(extent, reading);
     const over = (): void => {
-      if (this.#reading === reading) this.#reading = undefined;
+      if (this.#readings.get(extent) === reading) this.#readings.delete(extent);
     };
     reading.libraries.then(over, over);
     return reading.libraries;
   }
 
-  async #read(coordinator: Coordinator, clock: Clock): Promise<Libraries> {
+  async #read(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
     const changes = this.#changes;
     const known = await this.#named([...this.#names], coordinator, clock);
-    const { keys: count } = await coordinator.counts(functionsDb);
-    const found =
-      known.size === count
-        ? known
-        : await this.#named(await searched(coordinator), coordinator, clock);
+    const isEnough =
+      extent === 'known' || known.size === (await coordinator.counts(functionsDb)).keys;
+    const found = isEnough
+      ? known
+      : await this.#named(await searched(coordinator), coordinator, clock);
     if (changes !== this.#changes) return found;
-    this.#names.clear();
+    if (extent === 'all') this.#names.clear();
     for (const name of found.keys()) this.#names.add(name);
     this.#libraries = found;
-    this.#isCurrent = true;
+    this.#extent = extent;
     this.#readAtMs = clock.monotonicMs();
     return found;
   }
@@ -107,6 +122,18 @@ export class FunctionCache {
     }
     return found;
   }
+}
+
+/** `name`: of a function, in lower case. */
+export function libraryWith(
+  libraries: Libraries | undefined,
+  name: string | undefined,
+): FunctionLibrary | undefined {
+  if (name === undefined) return undefined;
+  for (const { library } of libraries?.values() ?? []) {
+    if (library.functions.has(name)) return library;
+  }
+  return undefined;
 }
 
 async function searched(coordinator: Coordinator): Promise<readonly string[]> {

@@ -47,6 +47,18 @@ describe('the function libraries that a node knows', () => {
     expect([await names(), ring.searches]).to.deep.equal([['c'], 2]);
   });
 
+  it('are not searched for by a call of a known function, whatever the ring counts', async () => {
+    await store('a', '1');
+    await store('b', '1');
+    functions.changed(['a']);
+    expect([...(await functions.read(ring, time, 'a')).keys()]).to.deep.equal(['a']);
+    expect(ring.searches).to.equal(0);
+    expect(functions.current(time, 'a')).not.to.equal(undefined);
+    expect([functions.current(time, 'b'), functions.current(time)]).to.eql([undefined, undefined]);
+    expect((await functions.read(ring, time, 'b')).has('b')).to.equal(true);
+    expect(ring.searches).to.equal(1);
+  });
+
   it('are compiled once, and anew when their code has changed', async () => {
     await store('a', '1');
     const first = (await functions.read(ring, time)).get('a');

@@ -8,6 +8,7 @@ import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument, isWord, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
+import { libraryWith } from '../function-cache.ts';
 import { helpSubcommand } from '../help.ts';
 import { inLine } from '../script-line.ts';
 import {
@@ -110,14 +111,13 @@ const badCount = 'ERR Bad number of keys provided';
 function calling(isReadOnly: boolean): Handler {
   return (call, args) => {
     const name = argument(args, 1).toString('latin1').toLowerCase();
-    const libraries = call.unit?.keep('libraries', () => librariesOf(call));
-    const found = [...(libraries?.values() ?? [])].find((known) => {
-      return known.library.functions.has(name);
-    });
-    const called = found?.library.functions.get(name);
-    if (found === undefined || called === undefined) throw new RedisError('ERR Function not found');
+    const libraries = call.unit?.keep('libraries', () => librariesOf(call, name));
+    const library = libraryWith(libraries, name);
+    const called = library?.functions.get(name);
+    if (library === undefined || called === undefined) {
+      throw new RedisError('ERR Function not found');
+    }
     const given = scriptArguments(args, isReadOnly, badCount);
-    const { library } = found;
     return runScript(call, { flags: called.flags, run: (run) => library.run(name, run) }, given);
   };
 }

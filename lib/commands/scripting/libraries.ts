@@ -11,9 +11,11 @@ function storeOf({ unit, coordinator, ports }: Call): Coordinator {
   return unit === undefined ? coordinator : ports.coordinator;
 }
 
-/** Compiled, and read again where that is due. */
-export function librariesOf(call: Call): Later<Libraries> {
-  return call.functions.current(call.ports.system.clock) ?? storedLibraries(call);
+/** Compiled, and read again where that is due. `wanted`: the one function that is needed. */
+export function librariesOf(call: Call, wanted?: string): Later<Libraries> {
+  const { functions, ports } = call;
+  const { clock } = ports.system;
+  return functions.current(clock, wanted) ?? functions.read(storeOf(call), clock, wanted);
 }
 
 /** As they are stored now. */
