@@ -171,9 +171,9 @@ export const mutants: readonly Mutant[] = [
     why: 'WAIT counts every owner that answers',
     edits: [
       {
-        file: 'lib/coordinator/explain.ts',
-        find: '=> versionOf(record, mac).equals(newest);',
-        replace: '=> newest.length > 0 && record.vv.length >= 0;',
+        file: 'lib/coordinator/holders.ts',
+        find: 'return hasSeenAll && count(record) === count(whole);',
+        replace: 'return true;',
       },
     ],
   },
