@@ -79,7 +79,6 @@ export interface Loan {
   renew(): Later<unknown>;
   /** The member that has lent a key, and has decided all its writes so far. */
   lenderOf(place: Place): number | undefined;
-  /** Called once. */
   giveBack(): void;
 }
 
@@ -87,11 +86,11 @@ export interface Loan {
 class OwnLoan implements Loan {
   readonly id = 0;
   readonly #self: number;
-  readonly giveBack: () => void;
+  #letGo: () => void;
 
   constructor(self: number, letGo: () => void) {
     this.#self = self;
-    this.giveBack = letGo;
+    this.#letGo = letGo;
   }
 
   isInForce(): boolean {
@@ -102,6 +101,12 @@ class OwnLoan implements Loan {
 
   lenderOf(): number {
     return this.#self;
+  }
+
+  giveBack(): void {
+    const letGo = this.#letGo;
+    this.#letGo = nothing;
+    letGo();
   }
 }
 

@@ -24,8 +24,9 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/units/ring-units.ts',
-        find: '    const loan = await this.#take(places, life);\n',
-        replace: '    const loan = await this.#take(places, life);\n    loan.giveBack();\n',
+        find: '    const { loan, giveBack } = await this.#take(places, life);\n',
+        replace:
+          '    const { loan, giveBack } = await this.#take(places, life);\n    loan.giveBack();\n',
       },
     ],
   },
