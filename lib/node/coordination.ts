@@ -98,6 +98,7 @@ export class Coordination {
     });
     this.scripts = new ScriptExchange(transport, {
       others: () => membership.others().values(),
+      isUp: (id) => membership.verdict(id) !== 'down',
       refuse: (from) => this.refusals.check(from, 'read'),
     });
     this.#pubsubPeers = new RingPeers(transport, system, needed.pubsub, {

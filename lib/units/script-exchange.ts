@@ -28,6 +28,8 @@ interface FunctionNames {
 
 export interface ScriptExchangePorts {
   others(): Iterable<PeerId>;
+  /** One that stands still is down, though its link is not. */
+  isUp(peer: PeerId): boolean;
   /** Throws a RedisError for a node that is no member. */
   refuse(from: PeerId): void;
 }
@@ -94,7 +96,7 @@ export class ScriptExchange {
     return this.#tell(unitKinds.functions, textOf(names));
   }
 
-  /** Settles once all members that can be reached know the script. */
+  /** Settles once all members that are up know the script. */
   share(source: Buffer): Later<void> {
     return this.#tell(unitKinds.script, source);
   }
@@ -106,6 +108,7 @@ export class ScriptExchange {
   /** Asks the others one after the other. */
   async find(sha1: string): Promise<Buffer | undefined> {
     for (const peer of this.#reachable) {
+      if (!this.#ports.isUp(peer)) continue;
       const answer = this.#transport.call(peer, unitKinds.scriptOf, Buffer.from(sha1), timeoutMs);
       const source = await answer.then(own, () => emptyBytes);
       if (source.length > 0) return source;
@@ -117,11 +120,13 @@ export class ScriptExchange {
     return [...this.#ports.others()].filter((peer) => this.#transport.isConnected(peer));
   }
 
+  /** One that is down gets it when it goes on, and is not waited for. */
   #tell(kind: number, body: Buffer): Later<void> {
     const peers = this.#reachable;
     if (peers.length === 0) return undefined;
     const told = peers.map((peer) => {
-      return this.#transport.call(peer, kind, body, timeoutMs).then(nothing, nothing);
+      const answer = this.#transport.call(peer, kind, body, timeoutMs).then(nothing, nothing);
+      return this.#ports.isUp(peer) ? answer : undefined;
     });
     return Promise.all(told).then(nothing);
   }

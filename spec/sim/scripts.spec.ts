@@ -12,6 +12,16 @@ describe('a script that a client has loaded', () => {
     }
     for (const node of ring.present) expect(await ring.run(node, 'EVALSHA', sha1, 0)).to.equal(7);
   });
+
+  it('waits for no member that stands still and counts as down', async () => {
+    const ring = await new SimRing(46, { nodes: 3 }).found();
+    ring.pause(2);
+    await ring.time.advance(1200);
+    const beganMs = ring.time.nowMs;
+    const sha1 = String(await ring.run(0, 'SCRIPT', 'LOAD', 'return 7'));
+    expect(await ring.run(1, 'SCRIPT', 'EXISTS', sha1, 'a'.repeat(40))).to.deep.equal([1, 0]);
+    expect(ring.time.nowMs - beganMs, 'simulated ms').to.be.below(100);
+  });
 });
 
 describe('a script that names a key by what it has got', () => {

@@ -26,7 +26,7 @@ class Members {
           return answer;
         },
       },
-      { others, refuse: nothing },
+      { others, isUp: () => true, refuse: nothing },
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: nothing, flush: nothing },
