@@ -20,7 +20,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L2',
     why: 'a transaction gives its keys back before it has read them',
-    only: 'linear-healthy',
+    only: 'transfers',
     edits: [
       {
         file: 'lib/units/ring-units.ts',
