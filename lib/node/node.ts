@@ -90,6 +90,8 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     longWaits: ports.longWaits,
     census: (snapshot) =>
       census(snapshot, { ...counted, isReady, isSettled: () => store.settled() }),
+    // Else a kill may leave a write in this log alone, to show up after the client has repeated it.
+    beforeBatch: () => transport.flush(),
     onFence: () => takeBack(),
     onReopened: () => reopened(),
   });

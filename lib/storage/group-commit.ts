@@ -44,6 +44,8 @@ export interface GroupCommitOptions {
   readonly appendfsync: Appendfsync;
   /** The highest stamp given out so far. */
   lastStamp(): Stamp;
+  /** Called before a batch is written. */
+  beforeBatch?(): void;
   /** `freedBytes`: as in `WriteBatch`. */
   onCommitted(number: number, freedBytes: number): void;
   /** A batch failed; called before any of its writes fails. */
@@ -232,6 +234,7 @@ export class GroupCommit {
   }
 
   #start(): void {
+    this.#options.beforeBatch?.();
     this.#starting = false;
     const batch = this.#queue.shift();
     if (batch === undefined) return;

@@ -53,6 +53,8 @@ export interface StoreOptions {
   readonly longWaits?: LongWaits;
   /** Makes the census for a scan of this snapshot: which tallies each row counts for. */
   census(snapshot: Snapshot): Promise<Census>;
+  /** Called before a batch is written. */
+  beforeBatch?(): void;
   /** Called in the turn in which a batch failed, before its writers are told. */
   onFence(): void;
   onReopened?(): void;
@@ -111,6 +113,7 @@ export class Store {
     this.#commit = new GroupCommit(storage, system, {
       appendfsync: options.appendfsync,
       lastStamp: () => options.lastStamp(),
+      beforeBatch: () => options.beforeBatch?.(),
       onCommitted: (number, freedBytes) => {
         this.#watermark.note(number);
         if (freedBytes > 0) this.#compactor.freed(freedBytes, this.sizeBytes());

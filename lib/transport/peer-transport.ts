@@ -325,6 +325,10 @@ export class PeerTransport implements Transport {
     this.#beforeFlush.push(run);
   }
 
+  flush(): void {
+    if (this.#isFlushDue) this.#flush();
+  }
+
   #wake(link: PeerLink): void {
     this.#flushSoon();
     this.#woken.push(link);

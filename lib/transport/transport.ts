@@ -105,6 +105,8 @@ export interface Transport {
    * calls.
    */
   beforeFlush(run: () => void): void;
+  /** Sends now what would leave when this turn is over. */
+  flush(): void;
   /** The peer counts as down: calls that wait for its answer fail with `timeout`. */
   giveUp(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;

@@ -366,6 +366,7 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
     forget: () => undefined,
     call,
     beforeFlush: timers.soon,
+    flush: () => {},
     giveUp: () => undefined,
     isConnected: (peer) => !isCut(peer),
     showLife: () => undefined,

@@ -311,6 +311,8 @@ export class GossipNode implements Transport {
     this.#handlers.set(kind, handler);
   }
 
+  flush(): void {}
+
   beforeFlush(run: () => void): void {
     run();
   }

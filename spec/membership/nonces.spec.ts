@@ -31,6 +31,7 @@ class Pair {
         return answer;
       },
       beforeFlush: (run) => run(),
+      flush: () => {},
       giveUp: () => undefined,
       isConnected: (peer) => this.joined && peer === other,
       showLife: () => undefined,

@@ -96,6 +96,10 @@ export class ChaosTransport implements Transport {
     this.#inner.forget(address);
   }
 
+  flush(): void {
+    this.#inner.flush();
+  }
+
   beforeFlush(run: () => void): void {
     this.#inner.beforeFlush(run);
   }

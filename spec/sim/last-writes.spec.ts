@@ -1,0 +1,32 @@
+/** A first owner that is killed in the moment in which it logs a write. */
+import { expect } from 'chai';
+import { nothing } from '../../lib/base/later.ts';
+import { SimRing } from './sim-ring.ts';
+
+describe('a write that its first owner is logging when it is killed', () => {
+  it('is known to the next owner, so that the next LMOVE goes on behind it', async () => {
+    const ring = await new SimRing(49, { nodes: 3 }).found();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{q}wait')) as readonly string[];
+    const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    await ring.run(other, 'RPUSH', '{q}wait', 'one', 'two');
+    await ring.time.advance(1000);
+    const { disk } = ring.at(first);
+    const batch = disk.batch.bind(disk);
+    disk.batch = (changes, sync) => {
+      if (!changes.some(({ key }) => key.includes('{q}active'))) return batch(changes, sync);
+      disk.batch = batch;
+      // Nothing else of the process runs between the write and its end.
+      ring.pause(first);
+      return batch(changes, sync);
+    };
+    const move = ['LMOVE', '{q}wait', '{q}active', 'LEFT', 'RIGHT'];
+    ring.begin(other, ring.session(other), ...move).listen(nothing, nothing);
+    await ring.time.advance(50);
+    ring.crash(first, 'process');
+    await ring.time.advance(2000);
+    await ring.run(other, ...move);
+    await ring.time.run(ring.start(first));
+    await ring.time.advance(5000);
+    expect(await ring.run(first, 'LRANGE', '{q}active', 0, -1)).to.deep.equal(['one', 'two']);
+  });
+});
