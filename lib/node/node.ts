@@ -90,7 +90,6 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     longWaits: ports.longWaits,
     census: (snapshot) =>
       census(snapshot, { ...counted, isReady, isSettled: () => store.settled() }),
-    // Else a kill may leave a write in this log alone, to show up after the client has repeated it.
     beforeBatch: () => transport.flush(),
     onFence: () => takeBack(),
     onReopened: () => reopened(),
@@ -133,7 +132,6 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const anatomy = { ...below, coordination, readiness };
   const dispatch = dispatcherOf(anatomy, ports);
   numberClients(ports.clients, topology);
-
   config.onChange('appendfsync', () => store.setAppendfsync(appendfsyncOf(config)));
   trustMarker(report, anatomy);
   warnOfHiddenKeys(config, databases, store, system.log);
