@@ -4,6 +4,8 @@ import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
 
+/** Longer than the slowest round trip of the simulated network. */
+const waitMs = 500;
 const setting = "redis.call('SET', KEYS[1] or ARGV[1], 1)";
 const library = `#!lua name=waits
 redis.register_function('put', function(keys) return redis.call('SET', keys[1], 1) end)`;
@@ -49,7 +51,7 @@ describe('WAIT in a ring with a node down', () => {
     for (const node of [0, 1]) {
       const run = clientAt(ring, node);
       expect(await run(['HLEN', 'read'])).to.equal(1);
-      expect(await run(['WAIT', 2, 50]), `at n${node + 1}`).to.equal(2);
+      expect(await run(['WAIT', 2, waitMs]), `at n${node + 1}`).to.equal(2);
     }
   });
 
@@ -61,7 +63,7 @@ describe('WAIT in a ring with a node down', () => {
         await ring.run(node, 'RPUSH', key, 1, 2);
         const run = clientAt(ring, node);
         for (const request of requests(key)) expect(String(await run(request))).not.to.match(/^-/);
-        expect(await run(['WAIT', 2, 50]), `at n${node + 1}`).to.equal(1);
+        expect(await run(['WAIT', 2, waitMs]), `at n${node + 1}`).to.equal(1);
       }
     });
   }
@@ -77,7 +79,7 @@ describe('WAIT behind a change of elements', () => {
     expect(await run(['WAIT', 2, 1000])).to.equal(2);
     ring.cut(first, third);
     await run(['SADD', 'cart', 'bread']);
-    expect(await run(['WAIT', 2, 100])).to.equal(1);
+    expect(await run(['WAIT', 2, waitMs])).to.equal(1);
     ring.mend(first, third);
     expect(await run(['WAIT', 2, 30_000])).to.equal(2);
   });
