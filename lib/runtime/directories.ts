@@ -16,8 +16,8 @@ export function makeDirectories(path: string, mode = 0o777): void {
   try {
     mkdirSync(name, { mode });
   } catch (error) {
-    // Another process may have made it just now; and a link that leads nowhere says so here.
-    const isTaken = isError(error) && 'code' in error && error.code === 'EEXIST';
-    if (!isTaken || !statSync(name).isDirectory()) throw error;
+    if (!(isError(error) && 'code' in error && error.code === 'EEXIST')) throw error;
+    // Another process may have made it just now. A file, or a link that leads nowhere, throws here.
+    statSync(bytesOf(`${resolve(path)}/`));
   }
 }

@@ -20,9 +20,9 @@ describe('directories', () => {
   it('are refused with the reason, wherever the file system takes no name', () => {
     writeFileSync(join(home, 'file'), '');
     symlinkSync(join(home, 'not-mounted'), join(home, 'link'));
-    expect(() => makeDirectories(join(home, 'file'))).to.throw(/^EEXIST/);
-    expect(() => makeDirectories(join(home, 'file', 'data'))).to.throw(/^E(EXIST|NOTDIR)/);
-    expect(() => makeDirectories(join(home, 'link'))).to.throw(/^ENOENT.*link'$/);
+    expect(() => makeDirectories(join(home, 'file'))).to.throw(/^ENOTDIR/);
+    expect(() => makeDirectories(join(home, 'file', 'data'))).to.throw(/^ENOTDIR/);
+    expect(() => makeDirectories(join(home, 'link'))).to.throw(/^ENOENT.*link\/'$/);
     // It answers ENOENT for a name that it will not make.
     if (existsSync('/proc/self')) expect(() => makeDirectories('/proc/x/y')).to.throw(/^ENOENT/);
   });
