@@ -12,7 +12,7 @@ awaitSignals();
 try {
   // The newest of what the program takes from Node.js.
   if (zlib.crc32 === undefined) {
-    throw new Error(`it needs Node.js 20.15 or newer, and this is ${process.version}`);
+    throw new Error(`it needs Node.js 20.15, 22.2 or newer, and this is ${process.version}`);
   }
   // scripts/bundle.sh makes this file, and says why.
   const { run }: typeof Program = createRequire(import.meta.url)('./commonjs/program.cjs');

@@ -6,7 +6,8 @@
 import { register } from 'node:module';
 
 process.setSourceMapsEnabled(true);
-register('./typescript-hooks.mjs', import.meta.url);
+// From 22.18 on Node.js cuts them out by itself.
+if (!process.features.typescript) register('./typescript-hooks.mjs', import.meta.url);
 
 // Else mocha calls `require` first, which knows nothing of the loader: a spec that parses as plain
 // JavaScript would run with its types in it, and of any other a syntax error would be reported.

@@ -164,7 +164,9 @@ describe('a Node.js that is too old', () => {
     const old = "data:text/javascript,import%20zlib%20from'node:zlib';delete(zlib.crc32)";
     const exit = await spawnRedynamo([], ['env', `NODE_OPTIONS=--import=${old}`]).exited;
     expect(exit).to.include({ code: 1, stdout: '' });
-    expect(exit.stderr).to.match(/^redynamo: .*: it needs Node.js 20.15 or newer, .* v[\d.]+\n$/);
+    expect(exit.stderr).to.match(
+      /^redynamo: .*: it needs Node.js 20.15, 22.2 or newer, .* v[\d.]+\n$/,
+    );
   });
 });
 
@@ -190,7 +192,7 @@ describe('the limit of open files', () => {
   });
 
   it('is named in one line where it is too low for a start', async () => {
-    const limited = ['sh', '-c', 'ulimit -n 20 && exec "$@"', 'sh'];
+    const limited = ['sh', '-c', 'ulimit -n 22 && exec "$@"', 'sh'];
     const exit = await spawnRedynamo(['--port', '0', '--dir', temporaryDirectory()], limited)
       .exited;
     expect(exit.code).to.equal(1);
