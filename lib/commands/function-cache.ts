@@ -26,6 +26,12 @@ export interface KnownLibrary {
   readonly library: FunctionLibrary;
 }
 
+/** Where a node keeps the names that it knows, for its next start. */
+export interface KeptNames {
+  readonly atStart: readonly string[];
+  keep(names: Iterable<string>): void;
+}
+
 export type Libraries = ReadonlyMap<string, KnownLibrary>;
 
 /** Which libraries are read: those whose names are known, or all. */
@@ -41,12 +47,18 @@ export class FunctionCache {
   /** What was read last. */
   #libraries: Libraries = new Map();
   /** Libraries that were there or have been spoken of. */
-  readonly #names = new Set<string>();
+  readonly #names: Set<string>;
+  readonly #kept: KeptNames;
   #changes = 0;
   readonly #readings = new Map<Extent, Reading>();
   /** Of what was read last; undefined: there has been a change since. */
   #extent: Extent | undefined;
   #readAtMs = 0;
+
+  constructor(kept: KeptNames) {
+    this.#kept = kept;
+    this.#names = new Set(kept.atStart);
+  }
 
   /** What is compiled, if it still counts. `wanted`: the one function that is needed. */
   current(clock: Clock, wanted?: string): Libraries | undefined {
@@ -62,9 +74,14 @@ export class FunctionCache {
 
   /** These libraries have been stored or deleted, and perhaps others. */
   changed(names: Iterable<string>): void {
-    for (const name of names) this.#names.add(name);
+    this.#learn(names);
     this.#changes += 1;
     this.#extent = undefined;
+  }
+
+  #learn(names: Iterable<string>): void {
+    for (const name of names) this.#names.add(name);
+    this.#kept.keep(this.#names);
   }
 
   /** As they are stored now; `wanted` as above. */
@@ -99,7 +116,7 @@ export class FunctionCache {
       : await this.#named(await searched(coordinator), coordinator, clock);
     if (changes !== this.#changes) return found;
     if (extent === 'all') this.#names.clear();
-    for (const name of found.keys()) this.#names.add(name);
+    this.#learn(found.keys());
     this.#libraries = found;
     this.#extent = extent;
     this.#readAtMs = clock.monotonicMs();

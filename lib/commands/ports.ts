@@ -24,6 +24,7 @@ import type { KeyWaits } from '../units/key-waits.ts';
 import type { Parcels } from '../units/parcels.ts';
 import type { ScriptExchange } from '../units/script-exchange.ts';
 import type { Units } from '../units/unit.ts';
+import type { KeptNames } from './function-cache.ts';
 import type { Saves } from './saves.ts';
 import type { Session } from './session.ts';
 import type { Users } from './users.ts';
@@ -146,6 +147,7 @@ export interface Ports {
   readonly parcels: Pick<Parcels, 'received'>;
   /** The scripts that other members know. */
   readonly otherScripts: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
+  readonly libraryNames: KeptNames;
   /** For what a unit of work asks that is no part of it. */
   readonly coordinator: Coordinator;
   readonly settings: Settings;

@@ -1,6 +1,7 @@
 /** The parts of a node, made by `node.ts`. Functions and classes name those that they need. */
 import type { HashTrees } from '../antientropy/hash-trees.ts';
 import type { StampClock } from '../causal/stamp-clock.ts';
+import type { KeptNames } from '../commands/function-cache.ts';
 import type { Config } from '../config/config.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import type { Addresses } from '../membership/addresses.ts';
@@ -31,6 +32,7 @@ export interface Anatomy {
   readonly transport: Transport;
   readonly store: Store;
   readonly losses: Losses;
+  readonly libraryNames: KeptNames;
   /** Names writes. */
   readonly clock: StampClock;
   readonly background: AdmissionController;

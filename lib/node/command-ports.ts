@@ -54,6 +54,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
       return operations.units;
     },
     otherScripts: coordination.scripts,
+    libraryNames: anatomy.libraryNames,
     waits: operations.waits,
     parcels: operations.parcels,
     coordinator: operations.coordinator,

@@ -7,6 +7,7 @@ import { restoreTrees, type Shelf, saveTrees } from '../antientropy/saved-trees.
 import { StoreError } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { StampClock } from '../causal/stamp-clock.ts';
+import type { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import type { Dispatch } from '../commands/dispatch.ts';
 import type { Clients, ProcessView, Traffic } from '../commands/ports.ts';
 import type { Measures } from '../commands/server/measures.ts';
@@ -38,6 +39,7 @@ import type { Anatomy } from './anatomy.ts';
 import { dispatcherOf } from './command-ports.ts';
 import { Coordination } from './coordination.ts';
 import { warnOfHiddenKeys } from './hidden-keys.ts';
+import { keptLibraryNames } from './library-names.ts';
 import { Losses } from './losses.ts';
 import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
@@ -123,22 +125,18 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const isAlone = (): boolean => topology.isSole;
   const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
   const losses = await Losses.remembered(store, system, isAlone);
+  const libraryNames = await keptLibraryNames(store, system);
 
   const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
   const counts = new OperationCounts();
-  const below = { ...ports, ...made, losses, slotCounts, counts, founding, ...belonging };
+  const kept = { losses, libraryNames };
+  const below = { ...ports, ...made, ...kept, slotCounts, counts, founding, ...belonging };
   const coordination = await Coordination.create(below);
   const readiness = new Readiness(coordination, store, system.clock);
   const anatomy = { ...below, coordination, readiness };
   const dispatch = dispatcherOf(anatomy, ports);
   numberClients(ports.clients, topology);
-  config.onChange('appendfsync', () => store.setAppendfsync(appendfsyncOf(config)));
-  trustMarker(report, anatomy);
-  warnOfHiddenKeys(config, databases, store, system.log);
-  background.start();
-  sweeper.start(await flushStamps(store, reclaimedMetaName, databases));
-  hints.start();
-  await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
+  await start(anatomy, dispatch, report);
 
   return {
     dispatch,
@@ -146,6 +144,19 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     verified: store.verified,
     stop: () => stop(anatomy, shelf),
   };
+}
+
+/** Begins the work in the background, and to answer the other members. */
+async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport): Promise<void> {
+  const { config, system, store, background, sweeper, hints, topology, coordination } = anatomy;
+  const { databases } = topology.identity;
+  config.onChange('appendfsync', () => store.setAppendfsync(appendfsyncOf(config)));
+  trustMarker(report, anatomy);
+  warnOfHiddenKeys(config, databases, store, system.log);
+  background.start();
+  sweeper.start(await flushStamps(store, reclaimedMetaName, databases));
+  hints.start();
+  await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
 }
 
 /** No two members of a ring give their clients the same ids, which stay below 2^53. */

@@ -18,7 +18,7 @@ describe('the function libraries that a node knows', () => {
   let functions: FunctionCache;
   beforeEach(() => {
     ring = new CountedSearches({ wallMs: () => time.monotonicMs() });
-    functions = new FunctionCache();
+    functions = new FunctionCache({ atStart: [], keep: () => {} });
   });
 
   async function store(name: string, answer: string): Promise<void> {

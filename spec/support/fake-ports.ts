@@ -231,6 +231,7 @@ export class Frame {
       longWaits: this.longWaits,
       units: this.units,
       coordinator: this.coordinator,
+      libraryNames: { atStart: [], keep: nothing },
       otherScripts: {
         share: nothing,
         flush: nothing,

@@ -71,13 +71,23 @@ async function expectParcels(client: RawClient, prefix: string): Promise<void> {
   expect(await client.command('LRANGE', list, '0', '-1')).to.deep.equal(['taken', 'left']);
 }
 
+async function expectLibraries(client: RawClient, prefix: string): Promise<void> {
+  expect(await client.command('FCALL', `${prefix}_get`, '1', `${prefix}:text`)).to.equal('a value');
+}
+
 /** By the name of the folder; the others hold strings. */
 const contents: Readonly<Record<string, typeof expectStrings>> = {
   collections: expectCollections,
   crates: expectCrates,
+  libraries: expectLibraries,
   parcels: expectParcels,
 };
-const keysOf: Readonly<Record<string, number>> = { collections: 8, crates: 2, parcels: 2 };
+const keysOf: Readonly<Record<string, number>> = {
+  collections: 8,
+  crates: 2,
+  libraries: 1,
+  parcels: 2,
+};
 
 describe('the data of an earlier release', () => {
   let node: RedynamoNode | undefined;

@@ -73,7 +73,7 @@ export class Dispatcher implements Dispatch {
   readonly #ownNames: CommandIndex;
   readonly #pause: Pause;
   readonly scripts = new ScriptCache();
-  readonly functions = new FunctionCache();
+  readonly functions: FunctionCache;
   readonly notifier: Notifier;
   readonly diagnostics: Diagnostics;
   #lastCall: Call | undefined;
@@ -85,6 +85,7 @@ export class Dispatcher implements Dispatch {
     this.#commands = new CommandIndex(rows, this.statistics, renames);
     this.#ownNames = renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new Pause(ports.system.timers);
+    this.functions = new FunctionCache(ports.libraryNames);
     this.notifier = new Notifier(ports);
     this.diagnostics = new Diagnostics(ports);
   }
