@@ -26,6 +26,8 @@ export class CommandEntry {
   readonly isScript: boolean;
   /** It writes, or is a script that may. */
   readonly mayWrite: boolean;
+  /** CLIENT PAUSE WRITE holds it. */
+  readonly mayReplicate: boolean;
   readonly #onlyReads: boolean;
   readonly withoutAuth: boolean;
   readonly notInMulti: boolean;
@@ -54,6 +56,7 @@ export class CommandEntry {
     this.#onlyReads = row.flags.includes('readonly');
     this.isScript = row.group === 'scripting' && row.keyCountAt !== undefined;
     this.mayWrite = this.writes || (this.isScript && !this.#onlyReads);
+    this.mayReplicate = this.mayWrite || row.mayReplicate === true;
     this.withoutAuth = row.flags.includes('no_auth');
     this.notInMulti = row.flags.includes('no_multi');
     this.notInScripts = row.flags.includes('noscript');

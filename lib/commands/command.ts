@@ -141,6 +141,8 @@ export interface Command {
   readonly targetsBehind?: readonly KeyWord[];
   /** It names no keys, and does nothing inside a unit of work before that is committed. */
   readonly takesEffectOnCommit?: true;
+  /** It is no write, but Redis hands it to replicas: CLIENT PAUSE WRITE holds it. */
+  readonly mayReplicate?: true;
   readonly group: CommandGroup;
   /** Redis version that introduced it; for our own the Redynamo version. */
   readonly since: string;

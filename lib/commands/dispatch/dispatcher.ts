@@ -199,7 +199,7 @@ export class Dispatcher implements Dispatch {
     const refusal =
       entry === undefined ? this.#unknown(given) : this.#refusalOf(session, entry, given, sinceMs);
     if (refusal !== undefined || entry === undefined) return this.#refuse(session, entry, refusal);
-    if (this.#pause.holds(session, mayWrite(session, entry, 'mayWrite'))) {
+    if (this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
       const owned = ownAll(given);
       // As in Redis, nothing comes of a request whose client has not waited for the end.
       return this.#pause.over.then(() =>
@@ -305,8 +305,8 @@ function aborted(session: Session, refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
 
-/** `by`: whether scripts count as writes as a whole, or only what they do. */
-function mayWrite(session: Session, entry: CommandEntry, by: 'writes' | 'mayWrite'): boolean {
+/** `by`: what counts as a write; an EXEC is one if any of its commands is. */
+function mayWrite(session: Session, entry: CommandEntry, by: 'writes' | 'mayReplicate'): boolean {
   if (entry[by]) return true;
   return entry.row.name === 'exec' && session.queue?.some((command) => command.entry[by]) === true;
 }

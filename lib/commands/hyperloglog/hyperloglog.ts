@@ -102,6 +102,7 @@ export const hyperloglogCommands: readonly Command[] = [
     summary: 'Count the different elements of HyperLogLogs, roughly',
     syntax: 'key [key ...]',
     overlaps: true,
+    mayReplicate: true,
     handler: pfcount,
   },
   {

@@ -149,6 +149,7 @@ export const pubsubCommands: readonly Command[] = [
     summary: 'Post a message to a channel',
     syntax: 'channel message',
     takesEffectOnCommit: true,
+    mayReplicate: true,
     handler: publishTo('channel'),
   },
   {
@@ -161,6 +162,7 @@ export const pubsubCommands: readonly Command[] = [
     summary: 'Post a message to a shard channel',
     syntax: 'shardchannel message',
     takesEffectOnCommit: true,
+    mayReplicate: true,
     handler: publishTo('shard'),
   },
   {

@@ -253,6 +253,18 @@ describe('CLIENT PAUSE', () => {
     expect(await behind).to.equal('v');
   });
 
+  it('WRITE holds what Redis hands to replicas although it is no write', async () => {
+    for (const line of ['PUBLISH news 1', 'SPUBLISH news 1', 'PFCOUNT visitors']) {
+      const frame = new Frame();
+      const [one, two] = [frame.connect(), frame.connect()];
+      frame.now(two, 'client pause 100 write');
+      const held = frame.run(one, line);
+      expect(await frame.run(two, 'INFO clients'), line).to.include('blocked_clients:1');
+      frame.now(two, 'client unpause');
+      expect(await held, line).to.equal(0);
+    }
+  });
+
   it('is the end of a request whose client leaves meanwhile', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
