@@ -64,7 +64,7 @@ export interface Storage {
   get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined>;
   /**
    * The value if it was written lately and is still in memory, as a view for this turn; undefined
-   * if `get` must be asked.
+   * if `get` must be asked, as for each that is too long to be borrowed (base/bytes.ts).
    */
   recent(key: Buffer): Buffer | 'deleted' | undefined;
   /**

@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { borrowedBytesMax } from '../../lib/base/bytes.ts';
 import { realSystem } from '../../lib/runtime/system.ts';
 import { LevelStorage } from '../../lib/storage/level/level-storage.ts';
 import { BufferedStorage } from '../../lib/storage/log/buffered-storage.ts';
@@ -62,6 +63,25 @@ describe('a row that was written lately', () => {
     await run(storage.compact({ from: key, to: Buffer.from('b') }));
     expect(recent()).to.equal(undefined);
     await run(storage.close());
+  });
+
+  it('is never lent if it is so long that readers keep it without a copy', async () => {
+    const time = new VirtualTime(7);
+    const disk = new SimStorage(time.timers(), time.random);
+    const system = time.system(() => true);
+    const storage = new BufferedStorage(disk, system, { bufferBytes: 8 * borrowedBytesMax });
+    const write = (name: string) => {
+      const row = Buffer.alloc(borrowedBytesMax + 1, name);
+      return time.run(storage.batch([{ key: Buffer.from(name), row }], false));
+    };
+    await time.run(storage.open());
+    await write('a');
+    const kept =
+      storage.recent(Buffer.from('a')) ??
+      (await time.run(Promise.resolve(storage.get(Buffer.from('a')))));
+    for (const name of 'bcdefghijklmnopq') await write(name);
+    expect(String(kept).replaceAll('a', '')).to.have.length(0);
+    await time.run(storage.close());
   });
 
   it('is not taken for gone, or for an older one, while the storage is being closed', async () => {

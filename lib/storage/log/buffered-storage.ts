@@ -10,7 +10,7 @@
  * often gone before it would have moved. Any other cursor, and a snapshot, waits until everything
  * written before it has moved to the engine, and reads the engine.
  */
-import { own } from '../../base/bytes.ts';
+import { borrowedBytesMax, own } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
 import type { System, Timer } from '../../runtime/ports.ts';
@@ -167,7 +167,8 @@ export class BufferedStorage implements Storage {
   }
 
   recent(key: Buffer): Buffer | 'deleted' | undefined {
-    return this.#opening?.buffer.get(key);
+    const row = this.#opening?.buffer.get(key);
+    return typeof row === 'object' && row.length > borrowedBytesMax ? undefined : row;
   }
 
   batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
