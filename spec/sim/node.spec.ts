@@ -358,7 +358,8 @@ describe('a node', () => {
     await node.time.advance(1000);
     expect((await infoOf(node, 'stats')).get('expired_keys')).to.equal('1');
     expect(Number((await infoOf(node, 'dynamo')).get('records'))).to.be.above(4000);
-    await node.time.advance(60_000);
+    // The elements go in one round of the sweeper, the key in the next.
+    await node.time.advance(3 * 60_000);
     expect((await infoOf(node, 'dynamo')).get('records')).to.equal('0');
   });
 
