@@ -26,6 +26,10 @@ describe('a remote member', () => {
     expect(remote(200, 200), 'a ring of two').to.deep.equal([]);
   });
 
+  it('is none by the word of one member, which may stand still since all became slow', () => {
+    expect(remote(1, 200, 200)).to.deep.equal([]);
+  });
+
   it('is none as long as a member says nothing of its distance, as earlier versions do', () => {
     expect(remote(1, undefined, 200)).to.deep.equal([]);
     expect(remote(1, 1, undefined)).to.deep.equal([]);

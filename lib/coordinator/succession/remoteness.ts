@@ -31,7 +31,10 @@ export class Remoteness {
     return this.#isRemote;
   }
 
-  /** The median, so that a second remote member changes nothing; the lower one of two. */
+  /**
+   * The median, so that a second remote member changes nothing. Never the lowest: it takes two to be
+   * near, and one that stands still says what was true before.
+   */
   #usualOf(others: readonly number[]): number | undefined {
     const all: number[] = [];
     for (const member of others) {
@@ -39,6 +42,6 @@ export class Remoteness {
       if (nearestMs === undefined) return undefined;
       all.push(nearestMs);
     }
-    return all.sort((a, b) => a - b)[(all.length - 1) >> 1];
+    return all.sort((a, b) => a - b)[Math.max(1, (all.length - 1) >> 1)];
   }
 }
