@@ -37,7 +37,7 @@ export class Delegation {
         if (error.code === 'refused') return this.#refused(peer, new RedisError(error.message));
         throw new Unanswered(error, 'the coordinator of these keys');
       });
-    return this.#begun().watch(answer);
+    return this.#begun().watchSent(answer);
   }
 
   /** One that does not run the batch any more may go by a newer layout: its keys have moved. */

@@ -9,7 +9,11 @@ const patienceMs = 2200;
 const everyMs = 25;
 
 /** Increments keys through these nodes for a while; answers with what has failed or was slow. */
-async function complaintsOf(ring: SimRing, nodes: readonly number[]): Promise<readonly string[]> {
+async function complaintsOf(
+  ring: SimRing,
+  nodes: readonly number[],
+  words: readonly string[] = ['INCR'],
+): Promise<readonly string[]> {
   const complaints: string[] = [];
   const answers: PromiseLike<void>[] = [];
   for (let round = 0; round < 80; round += 1) {
@@ -22,7 +26,7 @@ async function complaintsOf(ring: SimRing, nodes: readonly number[]): Promise<re
         const isFine = reply === 1 || /^-UNAVAILABLE/.test(`${reply}`);
         if (!isFine || tookMs > patienceMs) complaints.push(`${key}: ${reply} after ${tookMs} ms`);
       };
-      answers.push(ring.begin(node, ring.session(node), 'INCR', key).then(note, note));
+      answers.push(ring.begin(node, ring.session(node), ...words, key).then(note, note));
     }
     await ring.time.advance(everyMs);
   }
@@ -89,6 +93,19 @@ describe('nodes that stand still, on a network or machine that is slow,', () => 
         }
       });
     }
+  }
+});
+
+describe('two nodes that become remote together, and both hand over,', () => {
+  for (const words of [['INCR'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1']]) {
+    it(`do not wait for an ${words[0]} that each has sent to the other`, async () => {
+      // Few schedules have both within one round trip.
+      for (let seed = 1; seed <= 8; seed += 1) {
+        const ring = await new SimRing(seed, { nodes: 5 }).found();
+        for (const node of [0, 1]) ring.network.move(ring.at(node).host, 50);
+        expect(await complaintsOf(ring, [0, 1], words), `seed ${seed}`).to.deep.equal([]);
+      }
+    });
   }
 });
 

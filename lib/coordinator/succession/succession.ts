@@ -57,6 +57,8 @@ const longTurnSteps = 500;
 /** Together with `finishMs` a part of the 9 s that a clean stop may take. */
 const handOverMsMax = 1000;
 const farewellMsMax = 500;
+/** How long a node that hands over waits for what it has sent to others. */
+const sentMsMax = 500;
 
 export interface SuccessionPorts
   extends TakeOverPorts,
@@ -355,7 +357,7 @@ export class Succession {
     this.#turn = turn;
     const change = this.#beginChange();
     this.isWaking = stoodStill;
-    await this.#inTime(stoodStill ? this.#decided() : this.#finished());
+    await this.#inTime(stoodStill ? this.#decided(this.#ports.underWay) : this.#finished());
     this.#isFinishing = false;
     this.#isNeeded = false;
     this.changes += 1;
@@ -376,18 +378,20 @@ export class Succession {
 
   /** Settles once all is over that this node has begun, and then what it has lent keys for. */
   async #finished(): Promise<void> {
-    await this.#allAnswered();
+    const { sentUnits, underWay, system } = this.#ports;
+    const onlySent = Promise.all([this.#decided(underWay), this.#decided(sentUnits)]);
+    await atMost(system.timers, sentMsMax, this.#allAnswered());
+    await onlySent;
     this.#isNeeded = false;
-    await this.#ports.underWay.settled();
+    await this.#decided(underWay);
   }
 
   /**
-   * After a standstill nothing that it has sent to others is begun anew, so that is not waited for:
-   * they may have stood still too, and keep it until this node has answered theirs.
+   * Settles once these are over, apart from what was sent to others: they may hand over too, and
+   * keep it until this node has answered theirs.
    */
-  #decided(): Promise<void> {
-    const { underWay, system } = this.#ports;
-    return underWay.settledBut(() => true, system.timers);
+  #decided(begun: UnderWay): Promise<void> {
+    return begun.settledBut(() => true, this.#ports.system.timers);
   }
 
   /** Settles once everything is over that this node has begun. */

@@ -69,6 +69,15 @@ export class UnderWay {
     return answer;
   }
 
+  /** As `watch`, for one that another member runs. It belongs to no slot. */
+  watchSent<T>(answer: Deferred<T>): Later<T> {
+    const cohort = this.#cohort;
+    const end = (): void => cohort.countForward(0, 0, -1);
+    cohort.countForward(0, 0, 1);
+    answer.listen(end, end);
+    return this.watch(answer);
+  }
+
   /** As `settled`, without those that wait for a forwarded write of this kind. */
   async settledBut(isOfKind: ForwardKind, timers: Timers): Promise<void> {
     const settled = this.settled();
