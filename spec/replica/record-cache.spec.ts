@@ -108,10 +108,31 @@ describe('record cache', () => {
     }
   });
 
-  it('does not keep what would fill a quarter of a slab, and forgets the smaller row before it', () => {
+  it('does not keep what would fill half of it, and forgets the smaller row before that', () => {
     const cache = new RecordCache(1024 * 1024);
-    cache.put(1, key(1), Buffer.alloc(10));
-    cache.put(1, key(1), Buffer.alloc(100_000));
-    expect(cache.get(1, key(1))).to.equal(undefined);
+    for (const before of [10, 100_000]) {
+      cache.put(1, key(1), Buffer.alloc(before));
+      cache.put(1, key(1), Buffer.alloc(600_000));
+      expect(cache.get(1, key(1))).to.equal(undefined);
+    }
+  });
+
+  it('keeps a long row without a copy, in room that short ones give up and get back', () => {
+    const bytesMax = 4 * 1024 * 1024;
+    const cache = new RecordCache(bytesMax);
+    const fill = (): number => {
+      for (let number = 0; number < 100_000; number += 1) {
+        cache.put(Math.imul(number, 0x9e3779b9) >>> 0, key(number), Buffer.alloc(100));
+      }
+      return cache.count;
+    };
+    const usual = fill();
+    const row = Buffer.alloc(1_500_000);
+    cache.put(7, key(-1), row);
+    expect(cache.get(7, key(-1)) === row).to.equal(true);
+    expect(cache.bytes).to.be.at.most(bytesMax);
+    expect(cache.count).to.be.below(0.7 * usual);
+    expect(fill()).to.be.above(0.9 * usual);
+    expect(cache.get(7, key(-1))?.length).to.equal(undefined);
   });
 });

@@ -12,15 +12,18 @@
  *   entry = total length u32 | hash u32 | touched u32 | key length u32 | key | row
  *
  * Entries begin at multiples of 8 bytes; a place is such a multiple, counted over all slabs. An
- * empty row says that the storage holds nothing under the key, and does not count as living. Not
- * cached at all: an entry beyond a quarter of a slab. What `get` returns is a view that the next
- * `put` may overwrite.
+ * empty row says that the storage holds nothing under the key, and does not count as living. What
+ * `get` returns is a view that the next `put` may overwrite.
+ *
+ * Entries beyond a quarter of a slab lie apart (long-rows.ts). They may take half of the budget,
+ * which slabs give up for them and get back as they need it.
  */
 import { assert } from '../../base/assert.ts';
 import { copyInto, viewOf } from '../../base/bytes.ts';
 import { PlaceIndex } from '../../base/place-index.ts';
 import { fetched } from '../../base/prefetch.ts';
 import { isKeyOf } from '../../storage/keys.ts';
+import { type LongRow, LongRows } from './long-rows.ts';
 
 const headerBytes = 16;
 /** Words of a line of the processor's caches. */
@@ -52,6 +55,7 @@ export class RecordCache {
   /** How many bytes of the newest slab are used. */
   #fill = 0;
   readonly #index = new PlaceIndex();
+  readonly #long = new LongRows();
   /** The places of rows that are about to be used. */
   readonly #ahead = new Uint32Array(aheadMax);
   /**
@@ -69,18 +73,20 @@ export class RecordCache {
 
   /** The number of entries, including empty ones. */
   get count(): number {
-    return this.#index.count;
+    return this.#index.count + this.#long.count;
   }
 
-  /** The memory of slabs and index. */
+  /** The memory of slabs, index and long rows. */
   get bytes(): number {
-    return this.#slabs.length * this.#slabBytes + this.#index.bytes;
+    return this.#slabs.length * this.#slabBytes + this.#index.bytes + this.#long.bytes;
   }
 
   /** The row as a view; empty if the key is known to be absent, undefined if nothing is known. */
   get(hash: number, key: Buffer): Buffer | undefined {
     const cell = this.#find(hash, key);
-    return cell < 0 ? undefined : this.#touch(this.#index.placeAt(cell));
+    if (cell >= 0) return this.#touch(this.#index.placeAt(cell));
+    const long = this.#long.at(hash);
+    return long?.key.equals(key) === true ? touched(long) : undefined;
   }
 
   /** As `get`, for a client's key, without making its storage key. */
@@ -93,7 +99,8 @@ export class RecordCache {
       const start = word * 4 + headerBytes;
       if (isKeyOf(bytes, start, words[word + 3] as number, db, key)) return this.#touch(place);
     }
-    return undefined;
+    const long = this.#long.at(hash);
+    return long && isKeyOf(long.key, 0, long.key.length, db, key) ? touched(long) : undefined;
   }
 
   /** The row at this place; it gets a second chance from now on. */
@@ -126,14 +133,17 @@ export class RecordCache {
     fetched(sum);
   }
 
+  /** A long row is kept as it is, so it has memory of its own and does not change any more. */
   put(hash: number, key: Buffer, row: Buffer): void {
     const length = headerBytes + key.length + row.length;
     const cell = this.#find(hash, key);
     if (length > this.#slabBytes / 4) {
       this.#removeAt(cell);
+      this.#putLong(hash, key, row);
       return;
     }
-    if (cell >= 0) {
+    if (cell < 0) this.#long.remove(hash);
+    else {
       const place = this.#index.placeAt(cell);
       const { bytes, words } = this.#slabOf(place);
       const word = this.#wordOf(place);
@@ -160,6 +170,29 @@ export class RecordCache {
 
   remove(hash: number, key: Buffer): void {
     this.#removeAt(this.#find(hash, key));
+    this.#long.remove(hash);
+  }
+
+  #putLong(hash: number, key: Buffer, row: Buffer): void {
+    const long = this.#long;
+    const room = this.#bytesMax / 2 - key.length - row.length;
+    long.remove(hash);
+    if (room < 0) return;
+    while (long.bytes > room) long.age();
+    long.put(hash, key, row);
+    while (this.bytes > this.#bytesMax && this.#slabs.length > 2) this.#dropSlab();
+  }
+
+  /** Gives up the slab with the highest number, so that the others keep theirs. */
+  #dropSlab(): void {
+    const last = this.#slabs.length - 1;
+    if (this.#order.at(-1) === last) {
+      this.#endNewest();
+      this.#fill = this.#slabBytes;
+    }
+    this.#evict(last, false);
+    this.#slabs.pop();
+    this.#order = this.#order.filter((number) => number !== last);
   }
 
   #removeAt(cell: number): void {
@@ -215,8 +248,8 @@ export class RecordCache {
     this.#endNewest();
     const sparseBytes = this.#slabBytes / 4;
     const sparse = this.#order.findIndex((at) => (this.#slabs[at] as Slab).liveBytes < sparseBytes);
-    const mayGrow = this.bytes + this.#slabBytes <= this.#bytesMax || this.#slabs.length < 2;
-    if (sparse < 0 && mayGrow) {
+    if (sparse < 0 && !this.#mayGrow()) this.#long.age();
+    if (sparse < 0 && this.#mayGrow()) {
       const memory = new ArrayBuffer(this.#slabBytes);
       const views = { bytes: Buffer.from(memory), words: new Uint32Array(memory) };
       this.#order.push(this.#slabs.length);
@@ -229,6 +262,10 @@ export class RecordCache {
     const kept = this.#evict(victim, sparse >= 0);
     this.#fill = 0;
     for (const entry of kept) this.#carry(victim, entry);
+  }
+
+  #mayGrow(): boolean {
+    return this.bytes + this.#slabBytes <= this.#bytesMax || this.#slabs.length < 2;
   }
 
   /** A length of 0 behind the last entry. */
@@ -279,6 +316,11 @@ export class RecordCache {
     slab.liveBytes += liveBytesAt(slab.words, word);
     this.#fill += padded(entry.length);
   }
+}
+
+function touched(long: LongRow): Buffer {
+  long.isTouched = true;
+  return long.row;
 }
 
 /** The share of the entry at this word in what lives of its slab. */
