@@ -18,7 +18,7 @@ export function isBytes(value: unknown): value is Buffer {
 
 /**
  * Longer pieces are never borrowed: they have memory of their own, because chunks that sockets read
- * have 64 KB and cached rows are shorter than this. So large values are not copied again and again.
+ * have 64 KB and the rows in slabs are shorter than this. So large values are not copied again and again.
  */
 export const borrowedBytesMax: number = 256 * 1024;
 
@@ -79,6 +79,11 @@ export function copied(bytes: Buffer, start = 0, end: number = bytes.length): Bu
   if (copy.length > loopBytesMax) copyInto(copy, 0, view(bytes, start, end));
   else for (let at = start; at < end; at += 1) copy[at - start] = bytes[at] as number;
   return copy;
+}
+
+/** Bytes that may be kept as long as an operation takes: a copy, unless they are never borrowed. */
+export function unborrowed(bytes: Buffer): Buffer {
+  return bytes.length > borrowedBytesMax ? bytes : copied(bytes);
 }
 
 /** Looked up once, because the lookup takes a third of the time of a call. */

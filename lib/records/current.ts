@@ -2,7 +2,7 @@
  * The record of a key, decoded only as far as needed: a plain SET needs the version vector and not
  * the values that it replaces; comparing two copies needs only their state.
  */
-import { copied, room, view } from '../base/bytes.ts';
+import { room, unborrowed, view } from '../base/bytes.ts';
 import {
   type Dot,
   emptyRecord,
@@ -73,10 +73,10 @@ export class HeldRow {
     return { actor: dotActor, stamp: dotStamp };
   }
 
-  /** A copy of the record in its own memory. */
+  /** The record, in memory that does not change after this turn. */
   copy(): Record {
     const row = this.row;
-    return row === undefined ? emptyRecord : recordOf(copied(row), this.flushStamp);
+    return row === undefined ? emptyRecord : recordOf(unborrowed(row), this.flushStamp);
   }
 
   /** As `stateOf` the record; a copy. */

@@ -3,7 +3,7 @@
  * elements are in memory, and stores all that was changed, or nothing.
  */
 import { assert } from '../base/assert.ts';
-import { emptyBytes, mapKey } from '../base/bytes.ts';
+import { borrowedBytesMax, emptyBytes, mapKey } from '../base/bytes.ts';
 import { after, type Later, nothing } from '../base/later.ts';
 import { flatOf, foundOf } from '../base/lists.ts';
 import type { Record, Stamp } from '../causal/record.ts';
@@ -88,6 +88,8 @@ export class Drafts {
   /** As `together` does for its keys, if all that this one needs is in memory. */
   open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
+    const isLong = found !== undefined && found.length > borrowedBytesMax;
+    if (isLong && this.#rows.isBusy(place)) return undefined;
     return this.#open(place, found, nowMs, flushedBy);
   }
 

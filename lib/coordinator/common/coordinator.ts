@@ -37,7 +37,10 @@ export interface UpdateResult {
    * that does not read the old value, `append`, `set-range` and the increments.
    */
   readonly before: Visible | undefined;
-  /** The value after the update; undefined for an unconditional `set`, whose caller knows it. */
+  /**
+   * The value after the update, as far as a command needs it: undefined for `set-bit` and for an
+   * unconditional `set`, without its bytes if only its expiry has changed.
+   */
   readonly after: Visible | undefined;
   /** The context for the caller: what it had seen, and the write itself. */
   readonly vv: VersionVector;

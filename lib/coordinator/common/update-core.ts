@@ -4,7 +4,7 @@
  * a collection included; EXPIRE, PERSIST and GETEX replace the winner alone and keep its order.
  */
 import { assert } from '../../base/assert.ts';
-import { copied, emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, unborrowed } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import {
   type Dot,
@@ -63,9 +63,9 @@ export function decideUpdate(
     applied: effect.kind !== 'none',
     before:
       seen !== undefined && answersOld(update)
-        ? { bytes: copied(seen.bytes), expireAtMs: seen.expireAtMs }
+        ? { bytes: unborrowed(seen.bytes), expireAtMs: seen.expireAtMs }
         : undefined,
-    after: seenAfter(effect, seen),
+    after: update.kind === 'set-bit' ? undefined : seenAfter(effect, seen),
     vv: seenBy(current, record, context),
   };
   return record === undefined ? { result } : { record, result };
@@ -281,9 +281,9 @@ function seenAfter(effect: Effect, seen: Sibling | undefined): Visible | undefin
     case 'value':
       return effect;
     case 'expiry':
-      return seen && { bytes: copied(seen.bytes), expireAtMs: effect.expireAtMs };
+      return { bytes: emptyBytes, expireAtMs: effect.expireAtMs };
     case 'none':
-      return seen && { bytes: copied(seen.bytes), expireAtMs: seen.expireAtMs };
+      return seen && { bytes: unborrowed(seen.bytes), expireAtMs: seen.expireAtMs };
     default:
       return undefined;
   }

@@ -1,8 +1,11 @@
 /**
  * Finds the newest row of a key, in the overlay, the cache or the storage, and replaces it. Each
  * use of a row is one step in the key's order, within one turn.
+ *
+ * A step on a long row waits until that is committed. Else a hundred small requests that each write
+ * it anew would hold a hundred copies, and all other writes would wait for the disk behind those.
  */
-import { copied, emptyBytes } from '../../base/bytes.ts';
+import { borrowedBytesMax, emptyBytes, unborrowed } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
 import { longMin } from '../../base/long-turns.ts';
@@ -159,6 +162,11 @@ export class Rows implements RowSink<Pending> {
     return this.#queue.idle || !this.#queue.isHeld(place.id);
   }
 
+  /** Whether a step would wait for the commit of a long row. */
+  isBusy(place: Place): boolean {
+    return isLong(this.pendingOf(place));
+  }
+
   /** As `together` does for its keys, if this one is in memory or an element. */
   readonly find: FindRow = (place) => {
     if (!this.#isFree(place)) return undefined;
@@ -180,7 +188,8 @@ export class Rows implements RowSink<Pending> {
     }: { readonly isReady?: (find: FindRow) => boolean; readonly goesOn?: boolean } = {},
   ): Later<T> {
     const { find } = this;
-    const known: FindRow = (place) => (this.#isFree(place) ? this.#inMemory(place) : undefined);
+    const known: FindRow = (place) =>
+      this.#isFree(place) && !this.isBusy(place) ? this.#inMemory(place) : undefined;
     if (places.every((place) => known(place) !== undefined) && isReady(known)) return body(find);
     // Always in one order, so that two units never wait for each other.
     const unique = new Map(places.map((place) => [place.id, place]));
@@ -205,7 +214,7 @@ export class Rows implements RowSink<Pending> {
     // A Later that `use` returns keeps the key until it has settled, and is its own answer.
     const take = (row: Buffer | undefined): Later<T> => {
       if (held.size >= longMin) this.goesOn();
-      held.set(place.id, row === undefined ? emptyBytes : copied(row));
+      held.set(place.id, row === undefined ? emptyBytes : unborrowed(row));
       const next = (): Later<T> => this.#hold(places, held, body, goesOn);
       // Each key in memory goes deeper into the stack.
       return held.size % depthMax === 0 ? Promise.resolve().then(next) : next();
@@ -380,9 +389,11 @@ export class Rows implements RowSink<Pending> {
   }
 
   #fetch<T>(place: Place, access: Access, use: Use<T>): Later<T> {
-    if (!this.#overlay.isEmpty) {
-      const pending = this.#overlay.get(place);
-      if (pending !== undefined) return use(nonEmpty(pending.row), pending, undefined);
+    const pending = this.pendingOf(place);
+    if (pending !== undefined) {
+      if (!isLong(pending)) return use(nonEmpty(pending.row), pending, undefined);
+      const again = (): Later<T> => this.#fetch(place, access, use);
+      return pending.answer(undefined).then(again, again);
     }
     const cached = this.#cache.get(place.memoryHash, place.storageKey);
     if (cached !== undefined) return use(nonEmpty(cached), undefined, undefined);
@@ -403,6 +414,10 @@ export class Rows implements RowSink<Pending> {
 const depthMax = 100;
 
 const noChange: Hash64 = { low: 0, high: 0 };
+
+function isLong(pending: Pending | undefined): boolean {
+  return pending !== undefined && pending.row.length > borrowedBytesMax;
+}
 
 function resultOf<T>({ pending, result }: Step<T>): Later<T> {
   return pending === undefined ? result : pending.answer(result);
