@@ -55,14 +55,22 @@ export function lookUpAny(call: Call, key: Buffer, borrows = false): Later<Visib
 }
 
 /** As `lookUp`, for a command that writes what it makes of the string: neither hit nor miss. */
-export function lookUpToWrite(call: Call, key: Buffer): Later<Visible | undefined> {
-  return after(glance(call, key), onlyString);
+export function lookUpToWrite(
+  call: Call,
+  key: Buffer,
+  borrows = false,
+): Later<Visible | undefined> {
+  return after(glance(call, key, borrows), onlyString);
 }
 
 /** What the key holds, for a command that counts neither as a read nor as a write. */
 export function glance(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
   const { db, r } = call.session;
-  return call.coordinator.read(db, key, r !== undefined ? { r } : borrows ? borrowing : undefined);
+  return call.coordinator.read(
+    db,
+    key,
+    r !== undefined ? { r, borrows } : borrows ? borrowing : undefined,
+  );
 }
 
 /** As `lookUp`, for a command that shows the value to the client: TRACK remembers its context. */
@@ -118,7 +126,7 @@ export function update(
   const kept = ownUpdate(change);
   // Whether the key is new must still be true when it is written.
   const begun = call.coordinator.exclusive(db, [owned], (inside) =>
-    after(inside.read(db, owned), (shown) => {
+    after(inside.read(db, owned, borrowing), (shown) => {
       const isNew = shown === undefined;
       return { done: toldUpdate({ ...call, coordinator: inside }, owned, kept, db, events, isNew) };
     }),

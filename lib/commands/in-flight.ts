@@ -18,10 +18,11 @@ import { Deferred, type Listener, tell } from '../base/later.ts';
  *   overwrite  a plain write: its first owner stores it at once, whatever is there
  *   change     reads, then writes, at the first owner, which keeps the order of those that come
  *   unit       a unit of work: waits for those before it, and shares the next turn with others
+ *   edit       as a change or as a unit, behind the other edits of its key (edit-lines.ts)
  *   context    DYN.PUT, DYN.DEL
  *   local      asks this node alone
  */
-export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'context' | 'local';
+export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'edit' | 'context' | 'local';
 
 /** Commands go the same way as long as nothing of this changes. */
 export interface Way {
@@ -155,7 +156,8 @@ export class KeysInFlight {
 
   /** What a command that is in flight has to do, by the number of its arguments. */
   weigh(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
-    const weight = path === 'unit' ? Math.max(argumentCount, unitArguments) : argumentCount;
+    const mayBeUnit = path === 'unit' || path === 'edit';
+    const weight = mayBeUnit ? Math.max(argumentCount, unitArguments) : argumentCount;
     if (weight <= fewArguments) return;
     this.#argumentCount += weight;
     const end = (): void => {

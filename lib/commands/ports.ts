@@ -24,6 +24,7 @@ import type { KeyWaits } from '../units/key-waits.ts';
 import type { Parcels } from '../units/parcels.ts';
 import type { ScriptExchange } from '../units/script-exchange.ts';
 import type { Units } from '../units/unit.ts';
+import type { EditLines } from './edit-lines.ts';
 import type { KeptNames } from './function-cache.ts';
 import type { Saves } from './saves.ts';
 import type { Session } from './session.ts';
@@ -155,6 +156,7 @@ export interface Ports {
   /** In the data directory, for dumps of all data. */
   readonly files: Pick<SmallFiles, 'names' | 'pieces' | 'create' | 'rename' | 'remove'>;
   readonly saves: Saves;
+  readonly editLines: EditLines;
   /** What requests have waited for of late. */
   readonly longWaits: LongWaits;
   readonly clients: Clients;

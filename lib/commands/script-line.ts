@@ -4,15 +4,14 @@
  * answered they run in their order, as one unit.
  */
 import { RedisError } from '../base/errors.ts';
-import { after, Deferred, isLater, type Later, outcomeOf, shaped } from '../base/later.ts';
+import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
 import type { Reply } from '../protocol/reply.ts';
 import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
-import { errorReply } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
-import { asUnit, untilTurnEnds, within } from './together.ts';
+import { asUnit, replyOf, untilTurnEnds, within } from './together.ts';
 
 /** Scripts that run together at most; fewer if they take long. */
 const togetherMax = 100;
@@ -140,12 +139,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
 }
 
 function answerOf(call: Call, script: Waiting | undefined, how: keyof Kind): Later<Reply> {
-  if (script === undefined) return null;
-  try {
-    return shaped(script.kind[how](call, script.args), (reply) => reply, errorReply);
-  } catch (error) {
-    return errorReply(error);
-  }
+  return script === undefined ? null : replyOf(script.kind[how], call, script.args);
 }
 
 function bytesOf({ args }: Waiting): number {

@@ -102,6 +102,9 @@ export class Session implements Recipient {
   /** The random numbers of the last script follow from it. */
   scriptSeed = 0;
 
+  /** The bytes of its edits that wait for others of their keys (edit-lines.ts). */
+  editBytes = 0;
+
   /** Only in a ring of several members: what its unanswered commands use. */
   inFlight: KeysInFlight | undefined;
   /** Likewise: its scripts that are unanswered. */

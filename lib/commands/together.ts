@@ -5,7 +5,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { RedisError } from '../base/errors.ts';
-import { after, isExpected, isLater, type Later } from '../base/later.ts';
+import { after, isExpected, isLater, type Later, shaped } from '../base/later.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { timesAnew } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
@@ -16,6 +16,7 @@ import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
 import { delegate } from './delegated.ts';
+import { errorReply } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
 import type { Session } from './session.ts';
 
@@ -79,6 +80,15 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   const reply = unit.once(() => entry.run(call, args));
   if (reply instanceof ErrorReply && entry.row.group !== 'scripting') unit.revert(mark);
   return reply;
+}
+
+/** The reply of a handler, also if it fails. */
+export function replyOf(handler: Handler, call: Call, args: readonly Buffer[]): Later<Reply> {
+  try {
+    return shaped(handler(call, args), (reply) => reply, errorReply);
+  } catch (error) {
+    return errorReply(error);
+  }
 }
 
 /** How long the commands of one client may run until others have their turn. */

@@ -2,6 +2,7 @@
 import { nothing, outcomeOf } from '../base/later.ts';
 import { contextCodec } from '../causal/context.ts';
 import { Dispatcher } from '../commands/dispatch/dispatcher.ts';
+import { EditLines } from '../commands/edit-lines.ts';
 import { keyEvents } from '../commands/notifier.ts';
 import type { RingChanges as Changes, Ports } from '../commands/ports.ts';
 import { Saves } from '../commands/saves.ts';
@@ -46,6 +47,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
     ...ports,
     files: ports.storage.files,
     saves,
+    editLines: new EditLines((db, key) => coordination.storedBytes(db, key)),
     system,
     timeUs: () => ringClock.timeUs(),
     settings: config,

@@ -189,6 +189,12 @@ export class Coordination {
     return this.membership.nonces.remembers(bootNonce, others);
   }
 
+  /** The size of the newest row of a key at this node; undefined: it is not in memory. */
+  storedBytes(db: number, key: Buffer): number | undefined {
+    const { replica, locator } = this.#parts;
+    return replica.rows.find(locator.locate(db, key))?.length;
+  }
+
   /** Reads ahead what this node holds of the keys that clients ask for next. */
   prefetch(keys: readonly Buffer[]): void {
     const { replica, locator } = this.#parts;

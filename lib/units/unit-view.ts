@@ -42,6 +42,7 @@ import {
 import type { Update, Visible } from '../updates/update.ts';
 import { DatabaseView } from './database-view.ts';
 import { KeyElements, type UnitChanges } from './key-elements.ts';
+import { PatchedValues, patchOf } from './patched-values.ts';
 import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
 
 /** The stored data below a view. */
@@ -117,6 +118,7 @@ export class UnitView implements Coordinator, UnitChanges {
   /** The changes in order, so that those of a failed command can be undone. */
   #changes: Change[] = [];
   #taking: Taken | undefined;
+  #patched: PatchedValues | undefined;
 
   /** `drafts`: the keys that it is known to need. */
   constructor(ground: Ground, open: OpenDraft, drafts: Draft[], unit: Pick<Unit, 'once'>) {
@@ -209,7 +211,8 @@ export class UnitView implements Coordinator, UnitChanges {
     const shown = visible(draft.record, this.#ground.nowMs);
     if (shown === undefined) return unseenCollection(draft);
     const { bytes, expireAtMs, kind } = shown;
-    const mayShare = options?.borrows === true || bytes.length > borrowedBytesMax;
+    const isLasting = bytes.length > borrowedBytesMax && this.#patched?.has(bytes) !== true;
+    const mayShare = options?.borrows === true || isLasting;
     return { bytes: mayShare ? bytes : copied(bytes), expireAtMs, kind };
   }
 
@@ -220,19 +223,27 @@ export class UnitView implements Coordinator, UnitChanges {
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
     if (unseenCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
-    return this.#decide(db, key, (draft) =>
-      decideUpdate(draft, update, this.#ground.limits, options?.context),
-    );
+    const draft = this.#open(db, key);
+    const { limits } = this.#ground;
+    const patch = patchOf(update, draft, limits);
+    if (patch === undefined) {
+      const result = this.#follow(draft, decideUpdate(draft, update, limits, options?.context));
+      const { before } = result;
+      if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
+      return { ...result, before: { ...before, bytes: copied(before.bytes) } };
+    }
+    this.#patched ??= new PatchedValues();
+    const { value, undo } = this.#patched.patch(patch);
+    const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
+    return this.#follow(draft, decideUpdate(draft, set, limits, undefined), undo);
   }
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
-    const { siblingLimit } = this.#ground.limits;
-    return this.#decide(db, key, (draft) => {
-      const decision = decidePut(draft, request, siblingLimit);
-      // W nodes must hold what the client has seen, even if this changes nothing.
-      const isKept = decision.record === undefined && draft.vv.length > 0;
-      return isKept ? { ...decision, record: draft.record } : decision;
-    }).vv;
+    const draft = this.#open(db, key);
+    const decision = decidePut(draft, request, this.#ground.limits.siblingLimit);
+    // W nodes must hold what the client has seen, even if this changes nothing.
+    const isKept = decision.record === undefined && draft.vv.length > 0;
+    return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
   }
 
   exclusive<T>(
@@ -391,16 +402,18 @@ export class UnitView implements Coordinator, UnitChanges {
     if (collection === undefined) this.#changes.push({ draft, before, record, undo, taken });
     else {
       const { state } = collection;
-      this.#changes.push({ draft, before, record, undo: () => collection.restore(state), taken });
+      const restore = (): void => {
+        collection.restore(state);
+        undo?.();
+      };
+      this.#changes.push({ draft, before, record, undo: restore, taken });
       if (!collection.follow(record.vv)) collection.isDoubtful = true;
     }
     draft.change(record);
   }
 
-  #decide<T>(db: number, key: Buffer, decide: (draft: Draft) => Decision<T>): T {
-    const draft = this.#open(db, key);
-    const { record, result } = decide(draft);
-    if (record !== undefined) this.change(draft, record);
+  #follow<T>(draft: Draft, { record, result }: Decision<T>, undo?: () => void): T {
+    if (record !== undefined) this.change(draft, record, undo);
     return result;
   }
 }

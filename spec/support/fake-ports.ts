@@ -11,6 +11,7 @@ import type { Command } from '../../lib/commands/command.ts';
 import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
+import { EditLines } from '../../lib/commands/edit-lines.ts';
 import type {
   Client,
   ClientUse,
@@ -231,6 +232,7 @@ export class Frame {
       longWaits: this.longWaits,
       units: this.units,
       coordinator: this.coordinator,
+      editLines: new EditLines(() => undefined),
       libraryNames: { atStart: [], keep: nothing },
       otherScripts: {
         share: nothing,

@@ -24,6 +24,7 @@ import { hasCeased, runDelegated, sessionOfPeer } from '../delegated.ts';
 import { noteDenial } from '../denials.ts';
 import { Diagnostics } from '../diagnostics.ts';
 import { type Dispatch, largeRequestArguments, type Overlap } from '../dispatch.ts';
+import { editBytesMax } from '../edit-lines.ts';
 import {
   noAuth,
   notInMulti,
@@ -109,10 +110,18 @@ export class Dispatcher implements Dispatch {
 
   overlaps(session: Session, args: readonly Buffer[], entry = this.find(args)): Overlap {
     if (session.inFlight?.isCrowded === true || entry === undefined) return false;
+    if (this.#mayOvertakeEdit(session, args, entry)) return false;
     if (this.#joinsLine(session, args, entry)) return 'in line';
     // Over a ring a unit of work waits for others before it decides.
     const decidesHere = entry.row.overlaps === 'when decided' && !this.#ports.severalMembers;
     return decidesHere ? 'when decided' : entry.overlaps(args);
+  }
+
+  /** Only edits follow one that waits in line, or one that may when a pause is over. */
+  #mayOvertakeEdit(session: Session, args: readonly Buffer[], entry: CommandEntry): boolean {
+    if (session.editBytes === 0 && this.#pause.count === 0) return false;
+    if (entry.pathOf(args) !== 'edit') return session.editBytes > 0;
+    return session.editBytes > editBytesMax || this.#pause.count > 0;
   }
 
   /** A script may join those of its connection that are unanswered. */

@@ -1,14 +1,17 @@
 /** BITFIELD: several integers within one string are read and changed together. */
-import { emptyBytes } from '../../base/bytes.ts';
+import { copied, emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { after, type Later } from '../../base/later.ts';
 import { highestOf } from '../../base/lists.ts';
+import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
 import type { Reply } from '../../protocol/reply.ts';
 import { ringStringBytesMax } from '../../updates/apply.ts';
 import { numberIfExact, parseInt64 } from '../../updates/integers.ts';
+import type { Visible } from '../../updates/update.ts';
 import { lookUp, lookUpToWrite, update } from '../access.ts';
 import { argument, firstKey, integer64, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { edits } from '../edit-lines.ts';
 import { firstArgument } from '../key-positions.ts';
 import type { KeyEvent } from '../notifier.ts';
 import { onlyAsUnit } from '../together.ts';
@@ -19,6 +22,7 @@ const noType =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +
   'Note that u64 is not supported but i64 is.';
 const setbitEvent: KeyEvent = { letter: '$', name: 'setbit' };
+const zeroByte = Buffer.of(0);
 
 interface Operation {
   readonly kind: 'get' | 'set' | 'incrby';
@@ -82,63 +86,74 @@ function fieldOffset(call: Call, text: Buffer, { bits }: FieldType): number {
 
 const bitfield: Handler = (call, args) => {
   const operations = operationsOf(call, args);
-  const key = argument(args, 1);
   const onlyReads = operations.every(({ kind }) => kind === 'get');
-  return after(onlyReads ? lookUp(call, key) : lookUpToWrite(call, key), (shown) => {
-    const before = shown?.bytes;
-    if (onlyReads) {
-      return operations.map(({ offset, type }) =>
-        numberIfExact(readField(before ?? emptyBytes, offset, type)),
-      );
-    }
-    const { answers, bytes, isChanged } = changed(before, operations, call.ports.severalMembers);
-    const grows = bytes.length !== before?.length;
-    if (!isChanged && !grows) return answers;
-    const change = { kind: 'set', bytes, expireAtMs: 'keep' } as const;
-    const events = isChanged ? [setbitEvent] : [];
-    return after(update(call, key, change, call.session.db, events), () => answers);
-  });
+  return (onlyReads ? readFields : changeFields)(call, argument(args, 1), operations);
 };
 
-/** As Redis does it, a string that is written to grows first, whatever comes of the writes. */
-function changed(
-  before: Buffer | undefined,
-  operations: readonly Operation[],
-  severalMembers: boolean,
-) {
-  const end = highestOf(operations, ({ kind, offset, type }) =>
-    kind === 'get' ? 0 : offset + type.bits,
+const oneBit: FieldType = { isSigned: false, bits: 1 };
+
+/** SETBIT as the change of a field, which needs no copy of the value before it. */
+export function setBitInUnit(call: Call, key: Buffer, offset: number, bit: 0 | 1): Reply {
+  const set = { kind: 'set', type: oneBit, offset, value: BigInt(bit), overflow: 'wrap' } as const;
+  return changeFields(call, key, [set])[0] ?? null;
+}
+
+function readFields(call: Call, key: Buffer, operations: readonly Operation[]): Later<Reply> {
+  return after(lookUp(call, key, true), (shown) =>
+    operations.map(({ offset, type }) =>
+      numberIfExact(readField(shown?.bytes ?? emptyBytes, offset, type)),
+    ),
   );
-  const length = Math.max(before?.length ?? 0, Math.ceil(end / 8));
-  const isTooLong = length > ringStringBytesMax && length !== before?.length;
-  if (severalMembers && isTooLong) throw new RedisError(noOffset);
-  const bytes = Buffer.alloc(length);
-  if (before !== undefined) bytes.set(before);
-  const grows = bytes.length !== before?.length;
-  let isChanged = false;
-  const answers = operations.map(({ kind, type, offset, value, overflow }): Reply => {
+}
+
+/**
+ * In a unit of work, which answers in the turn; only the bytes of the fields are written. As Redis
+ * does it, the string grows first, whatever comes of the writes.
+ */
+function changeFields(call: Call, key: Buffer, operations: readonly Operation[]): readonly Reply[] {
+  let bytes = (lookUpToWrite(call, key, true) as Visible | undefined)?.bytes ?? emptyBytes;
+  let events: readonly KeyEvent[] = [setbitEvent];
+  const write = (offset: number, part: Buffer, told: readonly KeyEvent[]): void => {
+    const change = { kind: 'set-range', offset, bytes: part } as const;
+    const result = update(call, key, change, call.session.db, told) as UpdateResult;
+    bytes = result.after?.bytes ?? bytes;
+  };
+  const length = highestOf(operations, ({ kind, offset, type }) =>
+    kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
+  );
+  const grows = length > bytes.length;
+  if (grows && call.ports.severalMembers && length > ringStringBytesMax) {
+    throw new RedisError(noOffset);
+  }
+  if (grows) write(length - 1, zeroByte, []);
+  return operations.map((operation): Reply => {
+    const { kind, type, offset } = operation;
     const old = readField(bytes, offset, type);
     if (kind === 'get') return numberIfExact(old);
-    const wanted =
-      kind === 'incrby' ? old + value : type.isSigned ? value : BigInt.asUintN(64, value);
-    const next = fitted(wanted, type, overflow);
+    const next = nextOf(operation, old);
     if (next === undefined) return null;
-    writeField(bytes, offset, type.bits, next);
-    isChanged ||= grows || next !== old;
+    if (grows || next !== old) {
+      const start = Math.floor(offset / 8);
+      const part = copied(bytes, start, Math.ceil((offset + type.bits) / 8));
+      writeField(part, offset % 8, type.bits, next);
+      write(start, part, events);
+      events = [];
+    }
     return numberIfExact(kind === 'incrby' ? next : old);
   });
-  return { answers, bytes, isChanged };
+}
+
+/** undefined: it does not fit. */
+function nextOf({ kind, type, value, overflow }: Operation, old: bigint): bigint | undefined {
+  const given = type.isSigned ? value : BigInt.asUintN(64, value);
+  return fitted(kind === 'incrby' ? old + value : given, type, overflow);
 }
 
 const bitfieldRo: Handler = (call, args) => {
   const operations = operationsOf(call, args);
   const isReading = operations.every(({ kind }) => kind === 'get');
   if (!isReading) throw new RedisError('ERR BITFIELD_RO only supports the GET subcommand');
-  return after(lookUp(call, argument(args, 1)), (shown) =>
-    operations.map(({ offset, type }) =>
-      numberIfExact(readField(shown?.bytes ?? emptyBytes, offset, type)),
-    ),
-  );
+  return readFields(call, argument(args, 1), operations);
 };
 
 const onKey = { group: 'bitmap', keys: firstArgument, overlaps: true } as const;
@@ -155,8 +170,7 @@ export const bitFieldCommands: readonly Command[] = [
       'key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | ' +
       'INCRBY encoding offset increment> [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] ' +
       '<SET encoding offset value | INCRBY encoding offset increment> ...]]',
-    path: 'unit',
-    handler: onlyAsUnit(bitfield, firstKey),
+    ...edits(onlyAsUnit(bitfield, firstKey)),
   },
   {
     ...onKey,

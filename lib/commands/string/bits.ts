@@ -7,8 +7,9 @@ import { after, shaped } from '../../base/later.ts';
 import { lookUp, update } from '../access.ts';
 import { argument, clampedInteger, integerWithin, isWord } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
+import { edits } from '../edit-lines.ts';
 import { firstArgument } from '../key-positions.ts';
-import { bitFieldCommands } from './bit-field-commands.ts';
+import { bitFieldCommands, setBitInUnit } from './bit-field-commands.ts';
 import { bitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
@@ -18,6 +19,7 @@ const noBit = 'ERR bit is not an integer or out of range';
 const setbit: Handler = (call, args) => {
   const offset = bitOffset(call, argument(args, 2));
   const bit = integerWithin(argument(args, 3), 0, 1, noBit) === 1 ? 1 : 0;
+  if (call.unit !== undefined) return setBitInUnit(call, argument(args, 1), offset, bit);
   const change = { kind: 'set-bit', offset, bit } as const;
   return shaped(update(call, argument(args, 1), change), ({ before }) =>
     before === undefined ? 0 : bitAt(before.bytes, offset),
@@ -26,7 +28,7 @@ const setbit: Handler = (call, args) => {
 
 const getbit: Handler = (call, args) => {
   const offset = bitOffset(call, argument(args, 2));
-  return after(lookUp(call, argument(args, 1)), (shown) =>
+  return after(lookUp(call, argument(args, 1), true), (shown) =>
     shown === undefined ? 0 : bitAt(shown.bytes, offset),
   );
 };
@@ -64,7 +66,7 @@ const bitcount: Handler = (call, args) => {
   const range = { first, last, inBits: isInBits(args[4]) };
   // If both places are before the start of the value, they are compared as they were given.
   const empty = first < 0 && last !== undefined && last < 0 && first > last;
-  return after(lookUp(call, argument(args, 1)), (shown) =>
+  return after(lookUp(call, argument(args, 1), true), (shown) =>
     shown === undefined || empty ? 0 : countBits(shown.bytes, ...bitsOf(range, shown.bytes)),
   );
 };
@@ -77,7 +79,7 @@ const bitpos: Handler = (call, args) => {
   const first = placeOf(args[3]) ?? 0;
   const inBits = isInBits(args[5]);
   const range = { first, last: placeOf(args[4]), inBits };
-  return after(lookUp(call, argument(args, 1)), (shown) => {
+  return after(lookUp(call, argument(args, 1), true), (shown) => {
     if (shown === undefined) return bit === 0 ? 0 : -1;
     const [first, last] = bitsOf(range, shown.bytes);
     if (first > last) return -1;
@@ -99,7 +101,7 @@ export const bitmapCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Sets or clears the bit at offset in the string value stored at key',
     syntax: 'key offset value',
-    handler: setbit,
+    ...edits(setbit),
   },
   {
     ...onKey,

@@ -1,5 +1,5 @@
 /** Parts of values: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
-import { emptyBytes } from '../../base/bytes.ts';
+import { copied, emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, shaped } from '../../base/later.ts';
 import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
@@ -8,6 +8,7 @@ import type { Visible } from '../../updates/update.ts';
 import { isCollection, lookUp, lookUpAny, update } from '../access.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
+import { edits } from '../edit-lines.ts';
 import { readEach } from '../fan-out.ts';
 import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
@@ -33,14 +34,14 @@ function lengthOf(shown: Visible | undefined): number {
   return shown === undefined ? 0 : shown.bytes.length;
 }
 
-const strlen: Handler = (call, args) => after(lookUp(call, argument(args, 1)), lengthOf);
+const strlen: Handler = (call, args) => after(lookUp(call, argument(args, 1), true), lengthOf);
 
 /** GETRANGE and SUBSTR: both ends inclusive, negative ones counted from the end. */
 const getrange: Handler = (call, args) => {
   const first = clampedInteger(argument(args, 2));
   const last = clampedInteger(argument(args, 3));
-  return after(lookUp(call, argument(args, 1)), (shown) =>
-    shown === undefined ? emptyBytes : slice(shown.bytes, first, last),
+  return after(lookUp(call, argument(args, 1), true), (shown) =>
+    shown === undefined ? emptyBytes : copied(slice(shown.bytes, first, last)),
   );
 };
 
@@ -126,7 +127,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Append a value to a key',
     syntax: 'key value',
-    handler: append,
+    ...edits(append),
   },
   {
     ...onKey,
@@ -166,7 +167,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Overwrite part of a string at key starting at the specified offset',
     syntax: 'key offset value',
-    handler: setrange,
+    ...edits(setrange),
   },
   {
     ...onKey,

@@ -1,0 +1,92 @@
+/** Small changes of a long string, which is stored as a whole. */
+import { expect } from 'chai';
+import type { Word } from './sim-connection.ts';
+import { SimRing } from './sim-ring.ts';
+
+const length = 300_000;
+const count = 100;
+const numbers = Array.from({ length: count }, (_, at) => at);
+
+/** A ring with a string of zeros, and how often its first node has stored that since. */
+async function ringOf(nodes: number) {
+  const ring = await new SimRing(7, { nodes }).found();
+  await ring.run(0, 'SETRANGE', 'long', length - 1, '\0');
+  await ring.time.advance(1000);
+  const { disk } = ring.at(0);
+  const batch = disk.batch.bind(disk);
+  const stored = { times: 0 };
+  disk.batch = (changes, sync) => {
+    stored.times += changes.filter(({ row }) => (row?.length ?? 0) > length).length;
+    return batch(changes, sync);
+  };
+  return { ring, stored };
+}
+
+const edits: Readonly<Record<string, (at: number) => readonly Word[]>> = {
+  SETBIT: (at) => [8 * at, 1],
+  SETRANGE: (at) => [at, '@'],
+  APPEND: () => ['@'],
+  BITFIELD: (at) => ['INCRBY', 'u8', `#${at}`, 1],
+};
+
+for (const nodes of [1, 3, 5]) {
+  describe(`edits of a long string in a ring of ${nodes}`, () => {
+    for (const [verb, rest] of Object.entries(edits)) {
+      it(`share their writes, whichever client sends them to whichever node: ${verb}`, async () => {
+        const { ring, stored } = await ringOf(nodes);
+        const replies = numbers.map((at) =>
+          ring.connect(at % nodes).send(verb, 'long', ...rest(at)),
+        );
+        await ring.time.run(Promise.all(replies));
+        expect(await ring.run(0, 'BITCOUNT', 'long')).to.equal(count);
+        expect(stored.times).to.be.at.most(2 * nodes);
+      });
+    }
+
+    for (const pauseMs of [0, 200]) {
+      it(`keep their place in a pipeline, after a pause of ${pauseMs} ms`, async () => {
+        const { ring } = await ringOf(nodes);
+        await ring.run(0, 'CLIENT', 'PAUSE', pauseMs, 'WRITE');
+        const connection = ring.connect(0);
+        const replies = numbers.map((at) =>
+          at % 10 === 9
+            ? connection.send('STRLEN', 'long')
+            : connection.send('APPEND', 'long', 'x'),
+        );
+        const due = numbers.map((at) => length + at + 1 - Math.floor((at + 1) / 10));
+        expect(await ring.time.run(Promise.all(replies))).to.deep.equal(due);
+      });
+    }
+
+    it('fail one by one', async () => {
+      const { ring } = await ringOf(nodes);
+      const connection = ring.connect(nodes - 1);
+      const replies = [0, 1, 'x', 1, 2].map((offset) =>
+        connection.send('SETBIT', 'long', offset, 1),
+      );
+      const refused = '-ERR bit offset is not an integer or out of range';
+      expect(await ring.time.run(Promise.all(replies))).to.deep.equal([0, 0, refused, 1, 0]);
+    });
+
+    it('do not change what a transaction has read before them', async () => {
+      const { ring } = await ringOf(nodes);
+      const connection = ring.connect(0);
+      const steps = ['a', 'b'].flatMap((text) => [`SETRANGE long 0 ${text}`, 'GET long']);
+      const lines = ['MULTI', ...steps, 'SETRANGE long 0 c', 'EXEC'];
+      const replies = lines.map((line) => connection.send(...line.split(' ')));
+      const [, first, , second] = (await ring.time.run(Promise.all(replies))).at(-1) as string[];
+      expect([first?.[0], second?.[0]]).to.deep.equal(['a', 'b']);
+    });
+  });
+}
+
+describe('many clients that each write a long string anew', () => {
+  it('do not let the write of another key wait behind all of theirs', async () => {
+    const { ring, stored } = await ringOf(1);
+    const replies = numbers.map((at) => ring.connect(0).send('EXPIRE', 'long', 1000 + at));
+    await ring.run(0, 'SET', 'short', 'x');
+    expect(stored.times).to.be.at.most(2);
+    expect(await ring.time.run(Promise.all(replies))).to.deep.equal(numbers.map(() => 1));
+    expect(await ring.run(0, 'TTL', 'long')).to.be.within(1090, 1099);
+  });
+});
