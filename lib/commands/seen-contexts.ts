@@ -3,8 +3,8 @@
  * causal client. A GET or a write of a key replaces what is remembered of it by the context of its
  * result; the next plain SET carries that, and DEL and GETDEL remove what it covers.
  *
- * Commands of one connection may overlap, but what a SET carries depends on the answer before it:
- * under TRACK they therefore run one after another (`inOrder`).
+ * What a SET carries depends on the answer before it. Under TRACK the commands of a connection
+ * therefore do not overlap (dispatcher.ts), and neither do the steps of one command (`inOrder`).
  */
 import { RedisError } from '../base/errors.ts';
 import { isLater, type Later } from '../base/later.ts';

@@ -28,6 +28,16 @@ describe('commands on a collection as a whole, one behind the other,', () => {
   });
 });
 
+describe('a connection that tracks its contexts', () => {
+  it('sees its own writes by commands that track nothing', async () => {
+    const ring = await new SimRing(3, { nodes: 1 }).found();
+    const connection = ring.connect(0);
+    const lines = ['DYN.CONTEXT TRACK ON', 'SET k a', 'SET k bb', 'STRLEN k', 'DEL k', 'EXISTS k'];
+    const replies = lines.map((line) => connection.send(...line.split(' ')));
+    expect((await ring.time.run(Promise.all(replies))).slice(3)).to.deep.equal([2, 1, 0]);
+  });
+});
+
 describe('pipelines over a ring in which nothing fails', () => {
   const first = Number(process.env['PIPELINES_FROM'] ?? 1);
   const runs = Number(process.env['PIPELINES'] ?? 12);

@@ -110,7 +110,7 @@ export class Dispatcher implements Dispatch {
 
   overlaps(session: Session, args: readonly Buffer[], entry = this.find(args)): Overlap {
     if (session.inFlight?.isCrowded === true || entry === undefined) return false;
-    if (this.#mayOvertakeEdit(session, args, entry)) return false;
+    if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
     if (this.#joinsLine(session, args, entry)) return 'in line';
     // Over a ring a unit of work waits for others before it decides.
     const decidesHere = entry.row.overlaps === 'when decided' && !this.#ports.severalMembers;
