@@ -18,7 +18,7 @@ export function isBytes(value: unknown): value is Buffer {
 
 /**
  * Longer pieces are never borrowed: they have memory of their own, because chunks that sockets read
- * have 64 KB and the rows in slabs are shorter than this. So large values are not copied again and again.
+ * have 64 KB and the rows in slabs are shorter. So large values are not copied again and again.
  */
 export const borrowedBytesMax: number = 256 * 1024;
 

@@ -4,8 +4,8 @@
  * mostly because a write is under way, answers with its record. All questions to a member in one
  * turn share a message.
  *
- * A `QuorumRead` handles all other cases: records that are not in memory, long ones that differ, and
- * members that are slow or have failed.
+ * A `QuorumRead` handles all other cases: records that are not in memory, long ones that differ,
+ * and members that are slow or have failed.
  */
 import type { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';

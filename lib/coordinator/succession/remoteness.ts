@@ -32,8 +32,8 @@ export class Remoteness {
   }
 
   /**
-   * The median, so that a second remote member changes nothing. Never the lowest: it takes two to be
-   * near, and one that stands still says what was true before.
+   * The median, so that a second remote member changes nothing. Never the lowest: it takes two to
+   * be near, and one that stands still says what was true before.
    */
   #usualOf(others: readonly number[]): number | undefined {
     const all: number[] = [];
