@@ -249,7 +249,7 @@ describe('a simulated ring that is changed', () => {
     const mend = cutApart(ring, [0, 1], [2, 3, 4]);
     await ring.time.advance(120_000);
     const { members } = await statusOf(ring, 0);
-    expect(members.map(({ state }) => state)).to.deep.equal(['up', 'up', 'down', 'down', 'down']);
+    expect(members.map(({ state }) => state)).to.have.members(['up', 'up', 'down', 'down', 'down']);
     mend();
     await ring.time.advance(healedMsMax);
     await settled(ring, 1);

@@ -4,11 +4,14 @@
  */
 import type { Random } from '../../lib/runtime/ports.ts';
 
+/** Gives every seed another sequence: a spec that passes only by luck fails with some salt. */
+const salt = Number(process.env['SIM_SALT'] ?? 0);
+
 /** sfc32: small, fast, good enough for schedules. */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;
-  #c = 0x9e3779b9;
+  #c = 0x9e3779b9 + salt;
   #d = 1;
 
   constructor(seed: number) {
