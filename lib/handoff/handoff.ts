@@ -30,6 +30,7 @@ const searchMs = 5000;
 
 export class Handoff {
   readonly #parts: HandoffParts;
+  readonly #isEmptying: () => boolean;
   readonly #running = new Map<number, Promise<unknown>>();
   #timer: Timer | undefined;
   #searching: Promise<void> | undefined;
@@ -38,8 +39,10 @@ export class Handoff {
   readonly #searched = new Map<string, readonly Layout[]>();
   #stopped = false;
 
-  constructor(parts: HandoffParts) {
+  /** `isEmptying`: whether the hints are those of an old disk (refill.ts). */
+  constructor(parts: HandoffParts, isEmptying: () => boolean) {
     this.#parts = parts;
+    this.#isEmptying = isEmptying;
   }
 
   start(): void {
@@ -115,6 +118,7 @@ export class Handoff {
         const page = await hints.page(target, from, inFlightMax);
         const last = page.at(-1);
         if (last === undefined) return haveGone;
+        if (this.#isEmptying()) break;
         from = last.place.storageKey;
         const gone = await Promise.all(page.map(handOver));
         haveGone &&= gone.every((hasGone) => hasGone);

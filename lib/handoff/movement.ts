@@ -46,7 +46,7 @@ export class Movement {
     this.#topology = topology;
     this.#options = options;
     this.#version = ring.version;
-    this.#handoff = new Handoff(parts);
+    this.#handoff = new Handoff(parts, () => this.isEmptying);
     this.#transfers = new Transfers(parts, {
       databases: topology.identity.databases,
       barrier: () => this.#barrier,
@@ -99,7 +99,7 @@ export class Movement {
 
   /** Called when a member answers again. */
   peerBack(member: number): void {
-    if (!this.isEmptying) this.#handoff.peerBack(member);
+    this.#handoff.peerBack(member);
   }
 
   /** Whether this node still holds records that others should have. */

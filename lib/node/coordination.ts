@@ -86,6 +86,7 @@ export class Coordination {
       trees: needed.trees,
       dead: needed.sweeper.dead,
       refuse: (peer) => this.refusals.check(peer, 'read'),
+      isEmptying: () => this.#movement.isEmptying,
       isAtRest: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
       isQuietSince: (atMs) => this.#movement.isQuietSince(atMs),

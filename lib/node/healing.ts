@@ -30,6 +30,8 @@ export interface HealingOptions {
   readonly dead: DeadElements;
   /** Throws a RedisError if nothing of that node is to be taken. */
   refuse(peer: PeerId): void;
+  /** See `ScheduleOptions`. */
+  isEmptying(): boolean;
   /** One layout is active, and all members that are up use it. */
   isAtRest(): boolean;
   /** All that may hold or send something: the members, and nodes that are leaving. */
@@ -48,7 +50,7 @@ export class Healing {
   readonly #ring: RingView;
 
   constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
-    const { trees, dead, refuse } = options;
+    const { trees, dead, refuse, isEmptying } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;
     this.#ring = ring;
@@ -63,7 +65,8 @@ export class Healing {
       mend: (place) => mend(parts, place),
     };
     const { damage } = parts;
-    this.#schedule = new Schedule(ports, { damage, troubles: () => damage.count + hints.refused });
+    const troubles = (): number => damage.count + hints.refused;
+    this.#schedule = new Schedule(ports, { damage, troubles, isEmptying });
     this.#scrub = new Scrub(ports);
     const reaperPorts: ReaperPorts = {
       ...{ system, transport, background, store, replica, trees, refuse },

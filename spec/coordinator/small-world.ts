@@ -292,7 +292,7 @@ export class SmallNode {
       mayDrop: () => !topology.isChanging,
       heldByAll: async () => new Set(),
     });
-    this.handoff = new Handoff(this.parts);
+    this.handoff = new Handoff(this.parts, () => false);
     const refuse = (): void => undefined;
     this.operations = new WriteCoordinator(
       this.parts,

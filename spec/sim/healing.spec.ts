@@ -205,6 +205,29 @@ describe('a ring that nobody reads', () => {
     expect(await sumOf(ring, 'records')).to.equal(0);
   });
 
+  it('brings nothing back from an old disk through a member that does not remember it', async () => {
+    const ring = await new SimRing(9, { nodes: 4 }).found();
+    const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
+    // The copy holds records of its own, and hints for that member.
+    ring.crash(1, 'process');
+    await ring.time.advance(2000);
+    for (const key of keys) await ring.run(0, 'SET', key, 'old');
+    await ring.time.advance(2000);
+    const backup = ring.clone(2);
+    await ring.startAll();
+    await ring.run(0, 'DEL', ...keys);
+    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.time.advance(100_000);
+    ring.crash(2, 'process');
+    ring.at(2).disk.copyOf(backup.disk);
+    ring.discard(backup);
+    ring.crash(1, 'process');
+    await ring.time.run(ring.start(1));
+    await ring.startAll();
+    await ring.time.advance(10_000);
+    expect(await sumOf(ring, 'records')).to.equal(0);
+  });
+
   it('forgets actors that are gone from long version vectors', async () => {
     const ring = await new SimRing(5, { nodes: 3 }).found();
     const actors = async (): Promise<number> => {
