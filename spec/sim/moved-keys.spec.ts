@@ -192,7 +192,8 @@ describe('commands on keys that get other owners', () => {
     const errors: unknown[] = [];
     const note = (reply: unknown): void => {
       // The node whose clock is wrong refuses its own clients.
-      if (!Array.isArray(reply) && !/^-EXECABORT/.test(String(reply))) errors.push(reply);
+      const isRefused = /^-(EXECABORT|UNAVAILABLE the clock of this node)/.test(String(reply));
+      if (!Array.isArray(reply) && !isRefused) errors.push(reply);
     };
     for (let sent = 0; sent < 720; sent += 1) {
       const node = sent % 3;
