@@ -216,7 +216,8 @@ export class Parcels {
       return;
     }
     const rank = Math.max(0, ring.ownersOf(first.place.slot).indexOf(ring.self));
-    system.timers.after(rank * apartMs, () => this.#return(number));
+    // The first one waits too: a cut may have just ended, and the news be on its way.
+    system.timers.after((rank + 1) * apartMs, () => this.#return(number));
   }
 
   /** The key has got other owners, which alone can put it back, or know that it is delivered. */

@@ -231,6 +231,23 @@ describe('an element on its way to its client', () => {
     }
   });
 
+  it('comes once, in whichever moment the cut of its first owner ends', async () => {
+    const [name = ''] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const first = Number(name.slice(1)) - 1;
+    const others = [0, 1, 2].filter((node) => node !== first);
+    const [at = 0] = others;
+    const pairs = others.flatMap((node) => [[first, node] as const, [node, first] as const]);
+    for (let cutMs = 2000; cutMs < 4000; cutMs += 70) {
+      await ring.run(at, 'RPUSH', 'queue', 'job');
+      expect(await ring.run(at, 'LPOP', 'queue')).to.equal('job');
+      for (const pair of pairs) ring.cut(...pair);
+      await ring.time.advance(cutMs);
+      for (const pair of pairs) ring.mend(...pair);
+      await ring.time.advance(backMs);
+      expect(await ring.run(at, 'LLEN', 'queue'), `after ${cutMs} ms`).to.equal(0);
+    }
+  });
+
   it('is back when the client has gone without it, and counted once, at one node too', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {
