@@ -12,6 +12,7 @@ import { covered } from '../../lib/causal/version-vector.ts';
 import { withoutFlushed } from '../../lib/causal/visible.ts';
 import type { Clients } from './clients.ts';
 import { contentOf, dotName } from './dots.ts';
+import { isOverlaid } from './overlaid.ts';
 import type { Plan } from './plan.ts';
 import { isError } from './requests.ts';
 import type { Referee } from './running.ts';
@@ -128,6 +129,7 @@ function checkAcknowledged(
   for (const { id } of clients.writers(key, 'acknowledged')) {
     const writes = history.of(id);
     if (clients.isFlushed(writes) || writes.some((write) => copies.excused.has(write))) continue;
+    if (writes.length === 0 && isOverlaid(ledger, clients, id, key)) continue;
     const kept = writes.filter(({ dot }) => covered(record.vv, dot));
     if (kept.length === 0) {
       complain('I1', `#${id} on ${key} was acknowledged and is not remembered`);

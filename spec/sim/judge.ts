@@ -14,6 +14,7 @@
 import { covered } from '../../lib/causal/version-vector.ts';
 import { operationsIn } from './dots.ts';
 import { OrderJudge } from './order.ts';
+import { isOverlaid } from './overlaid.ts';
 import type { Plan } from './plan.ts';
 import { isError, shown, writtenBy } from './requests.ts';
 import { isHarmless } from './ring-changes.ts';
@@ -208,6 +209,10 @@ export class Judge {
     const writes = ledger.historyOf(key).of(id);
     if (writes.some(({ madeInHint }) => madeInHint)) mark('acknowledged with a dot of a fallback');
     if (this.#history.isFlushed(writes)) return;
+    if (writes.length === 0 && isOverlaid(ledger, this.#history, id, key)) {
+      mark('acknowledged as replaced within one write');
+      return;
+    }
     if (writes.length === 0 && this.#hasSlowDisks) {
       this.#judgeUnseen(id, key);
       return;
@@ -232,6 +237,7 @@ export class Judge {
     mark('acknowledged as replaced, before any disk shows it');
     ring.time.timers().after(diskPatienceMs, () => {
       if (ledger.historyOf(key).of(id).length > 0 || livesOf() !== lives) return;
+      if (isOverlaid(ledger, this.#history, id, key)) return;
       complain('I1', `#${id} was acknowledged, and no disk has ever shown it in ${key}`);
     });
   }

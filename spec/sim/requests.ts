@@ -5,7 +5,7 @@ import type { Operation } from './workload.ts';
 export type State = 'open' | 'acknowledged' | 'refused' | 'uncertain';
 
 export const waitTimeoutMs = 50;
-const rangePlaces = 4;
+export const rangePlaces = 4;
 
 /** Those of one request; EXCHANGE and SCAN take several and make them as they go. */
 export function wordsOf(operation: Operation, context: string): readonly Word[] {
