@@ -5,12 +5,14 @@
  * has sent them, and then run in their order as one unit of work, which writes the value once.
  *
  * While a client has an edit in line it begins no other kind of command (dispatcher.ts, and over a
- * ring in-flight.ts), so nothing of its own overtakes.
+ * ring in-flight.ts), so nothing of its own overtakes. Over a ring the time in line is part of its
+ * `request-timeout-ms`.
  */
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { ceased, timesAnew } from '../coordinator/succession/succession.ts';
 import type { Reply } from '../protocol/reply.ts';
+import type { Timer } from '../runtime/ports.ts';
 import { keyText } from '../units/unit.ts';
 import { argument, copiedAll } from './arguments.ts';
 import type { Call, Command, Handler } from './command.ts';
@@ -25,6 +27,9 @@ const overheadBytes = 256;
 /** A node that is alone writes so much sooner than an edit would get its turn. */
 const shortBytesMax = 4096;
 
+const notBegun = 'CLUSTERDOWN earlier changes of the key were not over in time';
+const notOver = 'UNCERTAIN the change was not acknowledged in time';
+
 interface Waiting {
   readonly call: Call;
   readonly handler: Handler;
@@ -33,6 +38,7 @@ interface Waiting {
   readonly answer: Deferred<Reply>;
   /** When it came, by the monotonic clock. */
   readonly sinceMs: number;
+  deadline: Timer | undefined;
 }
 
 /** The part of the row of such a command that says how it runs; its first argument is the key. */
@@ -86,11 +92,31 @@ export class EditLines {
 function join(line: Waiting[], call: Call, given: readonly Buffer[], handler: Handler) {
   const args = copiedAll(given);
   const bytes = args.reduce((sum, { length }) => sum + length, overheadBytes);
-  const sinceMs = call.ports.system.clock.monotonicMs();
-  const waiting = { call, handler, args, bytes, sinceMs, answer: new Deferred<Reply>() };
+  const { settings, severalMembers, system } = call.ports;
+  const sinceMs = system.clock.monotonicMs();
+  const answer = new Deferred<Reply>();
+  const waiting: Waiting = { call, handler, args, bytes, sinceMs, answer, deadline: undefined };
+  if (severalMembers) {
+    const timeoutMs = settings.number('request-timeout-ms');
+    waiting.deadline = system.timers.after(timeoutMs, () => expire(line, waiting));
+  }
   call.session.editBytes += bytes;
   line.push(waiting);
-  return waiting.answer;
+  return answer;
+}
+
+function expire(line: Waiting[], waiting: Waiting): void {
+  const at = line.indexOf(waiting);
+  if (at >= 0) line.splice(at, 1);
+  release(waiting)?.fail(new RedisError(at >= 0 ? notBegun : notOver));
+}
+
+/** The answer that is to be given now; undefined: its time was over before. */
+function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | undefined {
+  if (!answer.pending) return undefined;
+  deadline?.cancel();
+  call.session.editBytes -= bytes;
+  return answer;
 }
 
 /** How many run together: those that ask for the same quorums, and track no contexts. */
@@ -110,17 +136,14 @@ function countWith({ call, args, sinceMs }: Waiting, line: readonly Waiting[]): 
 /** Settles once these are answered. */
 function answer(first: Waiting, all: readonly Waiting[]): Deferred<void> {
   const done = new Deferred<void>();
-  const end = (tell: (answer: Deferred<Reply>, at: number) => void): void => {
-    for (const [at, { call, bytes, answer }] of all.entries()) {
-      call.session.editBytes -= bytes;
-      tell(answer, at);
-    }
+  const end = (tell: (answer: Deferred<Reply> | undefined, at: number) => void): void => {
+    for (const [at, waiting] of all.entries()) tell(release(waiting), at);
     done.settle();
   };
   outcomeOf(
     () => runTogether(first, all),
-    (replies) => end((answer, at) => answer.settle(replies[at] ?? null)),
-    (error) => end((answer) => answer.fail(error)),
+    (replies) => end((answer, at) => answer?.settle(replies[at] ?? null)),
+    (error) => end((answer) => answer?.fail(error)),
   );
   return done;
 }

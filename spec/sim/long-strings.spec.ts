@@ -90,3 +90,17 @@ describe('many clients that each write a long string anew', () => {
     expect(await ring.run(0, 'TTL', 'long')).to.be.within(1090, 1099);
   });
 });
+
+describe('edits that wait in line over a ring', () => {
+  it('are answered within the time of a request, if the other owners are silent', async () => {
+    const directives = { 'request-timeout-ms': '500', 'peer-silence-ms': '5000' };
+    const ring = await new SimRing(7, { nodes: 3, directives }).found();
+    for (const node of [1, 2]) ring.pause(node);
+    const fromMs = ring.time.nowMs;
+    const replies = numbers.map(() => ring.connect(0).send('APPEND', 'text', 'x'));
+    for (const reply of await ring.time.run(Promise.all(replies))) {
+      expect(reply).to.match(/^-UN(AVAILABLE|CERTAIN) /);
+    }
+    expect(ring.time.nowMs - fromMs).to.be.below(600);
+  });
+});
