@@ -107,7 +107,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/units/parcels.ts',
-        find: 'system.timers.after(rank * apartMs, () => this.#return(number));',
+        find: 'system.timers.after((rank + 1) * apartMs, () => this.#return(number));',
         replace: '',
       },
     ],
