@@ -161,6 +161,32 @@ describe('DYN over the wire', () => {
     expect(versions.size).to.equal(6);
   });
 
+  it('a connection that tracks contexts has seen what its scripts have written', async () => {
+    const incr = "return redis.call('INCR', KEYS[1])";
+    await client.command('DYN.CONTEXT', 'TRACK', 'ON');
+    await client.command('SET', 'count', '1');
+    await client.command('EVAL', incr, '1', 'count');
+    await client.command('SET', 'count', '5');
+    expect((await siblingsOf('count')).siblings).to.deep.equal(['5']);
+    await client.command('EVAL', incr, '1', 'count');
+    expect(await client.command('DEL', 'count')).to.equal(1);
+    expect(await client.command('EXISTS', 'count')).to.equal(0);
+  });
+
+  it('a tracking connection has seen nothing of a script that was ended', async () => {
+    await client.command('DYN.CONTEXT', 'TRACK', 'ON');
+    await client.command('SET', 'note', 'mine');
+    await client.command('DYN.PUT', 'note', '', 'other');
+    const tooLong = "redis.call('GET', KEYS[1]) return string.rep('x', 1e10)";
+    await client.command('MULTI');
+    await client.command('EVAL', tooLong, '1', 'note');
+    expect(await client.command('EXEC'))
+      .to.have.nested.property('[0]')
+      .that.is.an('error');
+    await client.command('SET', 'note', 'mine again');
+    expect((await siblingsOf('note')).siblings).to.deep.equal(['mine again', 'other']);
+  });
+
   it('a connection that tracks contexts replaces and deletes collections as any other', async () => {
     await client.command('DYN.CONTEXT', 'TRACK', 'ON');
     await client.command('SET', 'a', '1');

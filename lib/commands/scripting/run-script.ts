@@ -24,6 +24,7 @@ import type { CommandEntry } from '../command-index.ts';
 import { noteDenial } from '../denials.ts';
 import { denialFor, refusalInScript } from '../permissions.ts';
 import { isCluster, type Ports } from '../ports.ts';
+import type { SeenContexts } from '../seen-contexts.ts';
 import { Session } from '../session.ts';
 import { runInside, unitOf, within } from '../together.ts';
 
@@ -73,7 +74,14 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
   if (given.isReadOnly && runnable.flags?.has('no-writes') === false) {
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
   }
-  const run = (): Reply => replyOf(runnable.run(new Run(call, runnable, given)));
+  const run = (): Reply => {
+    const { contexts } = call.session;
+    // What a script has seen counts for its connection, unless it is ended.
+    const seen = contexts?.fork();
+    const reply = replyOf(runnable.run(new Run(call, runnable, given, seen)));
+    if (seen !== undefined) contexts?.adopt(seen);
+    return reply;
+  };
   // If it is ended, the other commands of the unit are still answered.
   return unitOf(call).attempt(run);
 }
@@ -88,7 +96,12 @@ class Run implements ScriptRun {
   readonly #startedAtMs: number;
   #memory: MemoryWatch | undefined;
 
-  constructor(call: Call, { flags }: Runnable, { keys, argv, isReadOnly }: ScriptArguments) {
+  constructor(
+    call: Call,
+    { flags }: Runnable,
+    { keys, argv, isReadOnly }: ScriptArguments,
+    seen: SeenContexts | undefined,
+  ) {
     this.keys = keys;
     this.argv = argv;
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
@@ -98,7 +111,7 @@ class Run implements ScriptRun {
     if (!unit.isRepeating) session.scriptSeed = ports.system.random.below(seedsMax);
     this.seed = session.scriptSeed;
     this.#startedAtMs = ports.system.clock.monotonicMs();
-    this.#call = within(call, unit, scriptSession(session, this.#startedAtMs));
+    this.#call = within(call, unit, scriptSession(session, seen, this.#startedAtMs));
   }
 
   call(args: Buffer[]): CommandReply {
@@ -178,7 +191,7 @@ const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const;
  * The session in which a connection's scripts run, one at a time. SELECT in a script is for the
  * script alone, and it always speaks RESP2 unless it says so.
  */
-function scriptSession(session: Session, nowMs: number): Session {
+function scriptSession(session: Session, seen: SeenContexts | undefined, nowMs: number): Session {
   const { id, address, localAddress, createdAtMs } = session;
   session.inScripts ??= new Session(id, address, localAddress, createdAtMs);
   const own = session.inScripts;
@@ -189,6 +202,7 @@ function scriptSession(session: Session, nowMs: number): Session {
   own.db = session.db;
   own.r = session.r;
   own.w = session.w;
+  own.contexts = seen;
   own.caller = session;
   own.turnAtMs = nowMs;
   return own;
