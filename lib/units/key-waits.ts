@@ -16,6 +16,8 @@ import type { WaitingRoom } from './waiting-room.ts';
 const lookMs = 200;
 /** How often they join again, in case an owner has forgotten them. */
 const renewMs = 10_000;
+/** Clients that have come together renew one after another: in a look their share, and so many. */
+const spareRenewals = 20;
 /** No member has this number. */
 const noOwner = -1;
 
@@ -138,9 +140,11 @@ export class KeyWaits {
   /** Clients that the first owners of their keys may not know join there, and try again. */
   #look(): void {
     const nowMs = this.#parts.system.clock.monotonicMs();
+    let renewalsLeft = (this.#waiters.size * lookMs) / renewMs + spareRenewals;
     for (const waiter of [...this.#waiters.values()]) {
       const moved = waiter.keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
-      const isOld = nowMs - waiter.joinedAtMs > renewMs;
+      const isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > renewMs;
+      if (isOld) renewalsLeft -= 1;
       if (moved.length === 0 && !isOld) continue;
       for (const joined of isOld ? waiter.keys : moved) this.#join(waiter, joined);
       waiter.called();

@@ -65,6 +65,20 @@ describe('a client that waits for a key', () => {
     expect(told).to.deep.equal([['n1', 'leave']]);
   });
 
+  it('joins again after a while, but not at once with all that have come with it', async () => {
+    const { time, told, waits } = clientsOfOneNode();
+    const called = new Set<number>();
+    for (let client = 0; client < 1000; client += 1) {
+      waits.begin(0, [Buffer.from('queue')], '', () => called.add(client));
+    }
+    told.length = 0;
+    for (let passedMs = 0; passedMs < 20_000; passedMs += 200) {
+      await time.advance(200);
+      expect(told.splice(0).length).to.be.at.most(50);
+    }
+    expect(called.size).to.equal(1000);
+  });
+
   it('keeps bytes of its own, however long it waits', async () => {
     const { time, owner, locator, bodies, waits } = clientsOfOneNode();
     const key = Buffer.from('queue');

@@ -81,6 +81,28 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal([]);
   });
 
+  it('calls a hundred thousand clients of one key in their order, one by one', () => {
+    const { room, ticket, endTurn } = roomWith();
+    const ids = Array.from({ length: 100_000 }, (_, at) => `w${at}`);
+    // In pairs, of which the second has waited longer.
+    for (const at of ids.keys()) room.join('k', ticket(`w${at ^ 1}`, { sinceMs: at ^ 1 }));
+    const called = ids.flatMap((id) => {
+      room.grown('k');
+      const next = endTurn();
+      room.leave('k', id, true);
+      return next;
+    });
+    expect(called).to.deep.equal(ids);
+    expect(room.isEmpty).to.equal(true);
+  });
+
+  it('loses no other client when one of those that came at the same time leaves', () => {
+    const { room, endTurn } = roomWith({}, {}, {}, {});
+    room.leave('k', 'w2', false);
+    room.changedAll();
+    expect(endTurn()).to.deep.equal(['w0', 'w1', 'w3']);
+  });
+
   it('passes on the calls of a node that is gone', () => {
     const { room, ticket, endTurn } = roomWith();
     room.join('k', ticket('n1:1'));
