@@ -17,6 +17,7 @@ import { ByteWriter } from '../base/byte-writer.ts';
 import { mapKey, own } from '../base/bytes.ts';
 import { tallyExpiring, tallyLive } from '../records/tallies.ts';
 import { positionEnd, type RingEntry, type RingPage } from '../replica/scanner.ts';
+import type { Layout } from '../ring/layout.ts';
 import { SlotSet, slotSetBytes } from '../ring/slot-set.ts';
 import { slotCount, slotOf } from '../ring/slots.ts';
 import { slotAt } from '../storage/keys.ts';
@@ -115,15 +116,29 @@ export async function countRing(
     here: () => ownCounts(parts, db),
     decode: decodeCounts,
   });
-  const { partitions, members, owners } = ring.reading;
-  const counted = answers.filter(({ member }) => members.includes(ring.idOf(member)));
-  const ids = new Set(counted.map(({ member }) => ring.idOf(member)));
-  const places = owners.reduce((sum, owner) => sum + (ids.has(members[owner] ?? '') ? 1 : 0), 0);
+  const { partitions } = ring.reading;
+  const loads = loadsOf(ring.reading);
+  const counted = answers.filter(({ member }) => loads.has(ring.idOf(member)));
+  const places = counted.reduce((sum, { member }) => sum + (loads.get(ring.idOf(member)) ?? 0), 0);
   const sum = (of: (counts: DatabaseCounts) => number): number => {
     const held = counted.reduce((total, { answer }) => total + of(answer), 0);
     return Math.round((held * partitions) / Math.max(1, places));
   };
   return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires) };
+}
+
+/** Kept, because clients ask for INFO when they connect, and that counts every database. */
+const knownLoads = new WeakMap<Layout, ReadonlyMap<string, number>>();
+
+/** How many places each member has, by its id. */
+function loadsOf(layout: Layout): ReadonlyMap<string, number> {
+  const known = knownLoads.get(layout);
+  if (known !== undefined) return known;
+  const counts = new Uint32Array(layout.members.length);
+  for (const owner of layout.owners) counts[owner] = (counts[owner] ?? 0) + 1;
+  const loads = new Map(layout.members.map((id, member) => [id, counts[member] ?? 0]));
+  knownLoads.set(layout, loads);
+  return loads;
 }
 
 export function ownCounts({ store }: Pick<Parts, 'store'>, db: number): DatabaseCounts {

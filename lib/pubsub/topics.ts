@@ -30,14 +30,13 @@ export interface Topic {
   wantedCount: number;
   readonly subscribers: Set<Subscriber>;
   /** Subscribers that other members may not know of yet: what those send now may be older. */
-  opening: ReadonlySet<Subscriber>;
+  opening: Set<Subscriber> | undefined;
   /** Members whose clients have asked for it, and how many. */
   elsewhere: ReadonlyMap<PeerId, number>;
 }
 
 /** Shared, because most channels are wanted at one node. */
 const nowhere: ReadonlyMap<PeerId, number> = new Map();
-const none: ReadonlySet<Subscriber> = new Set();
 
 /** As bytes, which are written faster than text. */
 const messageNames = {
@@ -48,6 +47,12 @@ const messageNames = {
 
 export class Topics {
   readonly #topics = byKind<Topic>();
+  readonly #subscribedCounts = new Map<ChannelKind, number>();
+
+  /** How many have subscribers at this node. */
+  subscribedCount(kind: ChannelKind): number {
+    return this.#subscribedCounts.get(kind) ?? 0;
+  }
 
   /** The topic with `change` more clients of this node that want it. */
   want(kind: ChannelKind, name: Buffer, change: 1 | -1): Topic {
@@ -60,20 +65,24 @@ export class Topics {
   /** `isOpening`: until it is confirmed, the subscriber gets only what is published here. */
   add(kind: ChannelKind, name: Buffer, subscriber: Subscriber, isOpening: boolean): void {
     const topic = this.#open(kind, name);
+    if (topic.subscribers.size === 0) this.#countSubscribed(kind, 1);
     topic.subscribers.add(subscriber);
-    if (isOpening) topic.opening = new Set([...topic.opening, subscriber]);
+    if (isOpening) topic.opening = (topic.opening ?? new Set()).add(subscriber);
   }
 
   confirm(kind: ChannelKind, name: Buffer, subscriber: Subscriber): void {
     const topic = this.get(kind, name);
-    if (topic?.opening.has(subscriber) !== true) return;
-    const others = [...topic.opening].filter((one) => one !== subscriber);
-    topic.opening = others.length === 0 ? none : new Set(others);
+    if (topic?.opening?.delete(subscriber) && topic.opening.size === 0) topic.opening = undefined;
   }
 
   remove(kind: ChannelKind, name: Buffer, subscriber: Subscriber): void {
     this.confirm(kind, name, subscriber);
-    this.get(kind, name)?.subscribers.delete(subscriber);
+    const subscribers = this.get(kind, name)?.subscribers;
+    if (subscribers?.delete(subscriber) && subscribers.size === 0) this.#countSubscribed(kind, -1);
+  }
+
+  #countSubscribed(kind: ChannelKind, change: 1 | -1): void {
+    this.#subscribedCounts.set(kind, this.subscribedCount(kind) + change);
   }
 
   /** Notes how many clients of another member want it. */
@@ -124,7 +133,7 @@ export class Topics {
       name: fromMapKey(text),
       wantedCount: 0,
       subscribers: new Set(),
-      opening: none,
+      opening: undefined,
       elsewhere: nowhere,
     };
     this.#topics[kind].set(text, topic);
@@ -155,7 +164,7 @@ export function deliver(
     if (subscribers.size === 0 || kind === 'events') continue;
     const push = kind === 'changes' ? message : new Prepared(framed(kind, name, channel, message));
     for (const subscriber of subscribers) {
-      if (from === 'here' || !opening.has(subscriber)) subscriber.push(push);
+      if (from === 'here' || opening?.has(subscriber) !== true) subscriber.push(push);
     }
   }
 }

@@ -390,6 +390,21 @@ describe('publish and subscribe over a ring, with the clients of applications', 
     second.destroy();
   });
 
+  it('INFO counts the channels and patterns that clients of its own node hear', async () => {
+    const [first, second, far] = [new Redis(portOf(2)), new Redis(portOf(2)), new Redis(portOf(1))];
+    const counts = async (): Promise<string> => {
+      const stats = await ring().node(2).client.info('stats');
+      return `${stats.match(/pubsub\w+:\d+/g)}`;
+    };
+    await Promise.all([first.subscribe('a', 'b'), second.subscribe('b'), far.subscribe('c')]);
+    await second.psubscribe('d*');
+    expect(await counts()).to.equal('pubsub_channels:2,pubsub_patterns:1,pubsubshard_channels:0');
+    await first.unsubscribe();
+    expect(await counts()).to.equal('pubsub_channels:1,pubsub_patterns:1,pubsubshard_channels:0');
+    for (const client of [first, second, far]) client.disconnect();
+    await until('none is counted', async () => !/:[1-9]/.test(await counts()));
+  });
+
   it('node-redis drops from its cache what another node has changed', async () => {
     const cache = new BasicClientSideCache();
     const client = createClient({ socket: { port: portOf(0) }, RESP: 3, clientSideCache: cache });

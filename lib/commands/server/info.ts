@@ -136,7 +136,7 @@ function ratio(part: number, whole: number): string {
 }
 
 function statsFields({ ports, statistics }: Call): InfoFields {
-  const { traffic, system } = ports;
+  const { pubsub, traffic, system } = ports;
   return [
     ['total_connections_received', traffic.connectionsReceived],
     ['total_commands_processed', statistics.commands],
@@ -154,9 +154,9 @@ function statsFields({ ports, statistics }: Call): InfoFields {
     ['evicted_clients', 0],
     ['keyspace_hits', statistics.keyspaceHits],
     ['keyspace_misses', statistics.keyspaceMisses],
-    ['pubsub_channels', ports.pubsub.names('channel', isCluster(ports)).length],
-    ['pubsub_patterns', ports.pubsub.names('pattern', isCluster(ports)).length],
-    ['pubsubshard_channels', ports.pubsub.names('shard', isCluster(ports)).length],
+    ['pubsub_channels', pubsub.topics.subscribedCount('channel')],
+    ['pubsub_patterns', pubsub.topics.subscribedCount('pattern')],
+    ['pubsubshard_channels', pubsub.topics.subscribedCount('shard')],
     ['latest_fork_usec', 0],
     ['total_forks', 0],
     ['migrate_cached_sockets', 0],
