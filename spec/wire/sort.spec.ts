@@ -19,6 +19,12 @@ const scenarios = {
     SORT l LIMIT 0 0
     SORT l BY nosort
     SORT l BY nosort DESC LIMIT 1 3
+    SORT l BY nosort LIMIT 1 2
+    SORT l BY nosort LIMIT 1 0
+    SORT l BY nosort LIMIT -1 -1
+    SORT l BY nosort DESC LIMIT 2 -1
+    SORT l BY nosort DESC LIMIT 2 99
+    SORT l BY nosort DESC LIMIT 99 1
     SORT l BY nosort GET #
     SADD s 3 1 2 10
     SORT s

@@ -69,21 +69,35 @@ function refuseInCluster({ ports }: Call, option: string): void {
     throw new RedisError(`ERR ${option} option of SORT denied in Cluster mode.`);
 }
 
+/** The types that have an order of their own: which, and what an element stands for. */
+const sequences = {
+  list: { order: 'name', itemOf: ({ value }: Element) => value },
+  sortedSet: { order: 'value', itemOf: ({ name }: Element) => name },
+} as const;
+
 /** What is sorted, in the order in which it lies. */
 function itemsOf(call: Call, elements: KeyElements | undefined): readonly string[] {
-  const nameOf = ({ name }: Element): string => name;
-  switch (elements?.kind) {
-    case 'list':
-      return mapPaced(call, elements.ranked('name').range(), ({ value }) => value);
-    case 'set':
-      return membersOf(elements).map(nameOf);
-    case 'sortedSet':
-      return mapPaced(call, elements.ranked('value').range(), nameOf);
-    case undefined:
-      return [];
-    default:
-      throw new RedisError(wrongType);
+  if (elements === undefined) return [];
+  if (elements.kind === 'set') return membersOf(elements).map(({ name }) => name);
+  if (elements.kind !== 'list' && elements.kind !== 'sortedSet') throw new RedisError(wrongType);
+  const { order, itemOf } = sequences[elements.kind];
+  return mapPaced(call, elements.ranked(order).range(), itemOf);
+}
+
+/** What the answer is made of. Of what stays in its order, no more than that is read. */
+function chosen(call: Call, request: Request, elements?: KeyElements): readonly string[] {
+  if (request.by !== 'none' || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet')) {
+    const items = ordered(call, request, elements);
+    return items.slice(...limits(request, items.length));
   }
+  const { order, itemOf } = sequences[elements.kind];
+  const ranked = elements.ranked(order);
+  const { size } = ranked;
+  const [from, to] = limits(request, size);
+  const page = request.isDescending
+    ? ranked.range(size - to, size - from, true)
+    : ranked.range(from, to);
+  return mapPaced(call, page, itemOf);
 }
 
 function sortBy(mayStore: boolean): Handler {
@@ -92,7 +106,7 @@ function sortBy(mayStore: boolean): Handler {
     return after(lookUpAny(call, argument(args, 1)), (shown) => {
       const elements = anyElementsOf(call, argument(args, 1));
       if (shown !== undefined && elements === undefined) throw new RedisError(wrongType);
-      const rows = outputOf(call, request, limited(request, ordered(call, request, elements)));
+      const rows = outputOf(call, request, chosen(call, request, elements));
       if (request.storeAt === undefined) return mapPaced(call, rows, bulkOf);
       return store(call, request.storeAt, rows);
     });
@@ -109,9 +123,7 @@ function ordered(
   if (by === 'none') {
     // Sets have no order of their own, and scripts and stored lists need one.
     const needsOrder = request.storeAt !== undefined || call.session.source === 'lua';
-    if (elements?.kind === 'set' && needsOrder)
-      return directed(sortedPaced(call, items, compare), request);
-    return elements?.kind === 'set' ? items : directed(items, request);
+    return needsOrder ? directed(sortedPaced(call, items, compare), request) : items;
   }
   if (by !== undefined) need(call, [by], items);
   const weighed = mapPaced(call, items, (item) => {
@@ -151,9 +163,10 @@ function compareWeights(a: string | undefined, b: string | undefined): number {
   return compare(a, b);
 }
 
-function limited({ from, count }: Request, items: readonly string[]): readonly string[] {
-  const first = Math.min(Math.max(from, 0), items.length);
-  return items.slice(first, count < 0 ? undefined : first + count);
+/** The first place that LIMIT takes of so many, and the one behind the last. */
+function limits({ from, count }: Request, length: number): readonly [number, number] {
+  const first = Math.min(Math.max(from, 0), length);
+  return [first, count < 0 ? length : Math.min(first + count, length)];
 }
 
 function outputOf(
