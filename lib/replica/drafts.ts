@@ -31,6 +31,9 @@ export interface DraftsPorts {
   flushed(): FlushStamps;
 }
 
+/** Collections that are read at a time: thousands would stop this node for seconds. */
+const loadsMax = 100;
+
 export class Drafts {
   readonly #rows: Rows;
   readonly #changes: RowChanges;
@@ -54,12 +57,8 @@ export class Drafts {
       if (missing.length === 0) {
         return body((place, flushedBy) => this.#open(place, find(place), nowMs, flushedBy));
       }
-      const { collections } = this.#elements;
-      const loaded = missing.map((place) =>
-        collections.load(place, nonEmpty(find(place) ?? emptyBytes)),
-      );
-      const letGo = collections.need(places);
-      return Promise.all(loaded)
+      const letGo = this.#elements.collections.need(places);
+      return this.#loadAll(missing, find)
         .then(() =>
           places.every((place) => find(place) !== undefined)
             ? run(find)
@@ -73,6 +72,16 @@ export class Drafts {
     // A unit asks for elements when it has run without them.
     const goesOn = places.some(({ isElement }) => isElement);
     return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
+  }
+
+  async #loadAll(heads: readonly Place[], find: FindRow): Promise<void> {
+    const load = (head: Place): Later<void> => {
+      const found = find(head);
+      return found && this.#elements.collections.load(head, nonEmpty(found));
+    };
+    for (let at = 0; at < heads.length; at += loadsMax) {
+      await Promise.all(heads.slice(at, at + loadsMax).map(load));
+    }
   }
 
   /** Whether readers of this replica alone would see the element, wherever it lies. */

@@ -499,3 +499,27 @@ describe('a node', () => {
     expect(await node.run('GET', 'a')).to.equal('2');
   });
 });
+
+describe('a command on many collections that are not in memory', () => {
+  it('reads some at a time, and answers with all', async () => {
+    const node = await new SimNode(1, { 'cache-bytes': '64mb' }).start();
+    const keys = Array.from({ length: 450 }, (_, at) => `set${at}`);
+    for (const key of keys) await node.run('SADD', key, key);
+    await node.stop();
+    await node.start();
+    await node.verified();
+    const open = { now: 0, most: 0 };
+    const cursorOf = node.disk.cursor.bind(node.disk);
+    node.disk.cursor = (range) => {
+      open.now += 1;
+      open.most = Math.max(open.most, open.now);
+      const { next } = cursorOf(range);
+      const close = async (): Promise<void> => {
+        open.now -= 1;
+      };
+      return { next, close };
+    };
+    expect(await node.run('SUNION', ...keys)).to.have.members(keys);
+    expect(open.most).to.be.within(2, 110);
+  });
+});
