@@ -37,6 +37,9 @@ setFlagsFromString('--heap-growing-percent=60');
 // A request passes through many small functions. When V8 may compile twice as many of them into one
 // as it does by itself, commands on collections take a tenth less processor time.
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
+// V8 keeps what it has compiled, for the case that the same source comes again: 3 KB and more of
+// each Lua script, long after the node has forgotten it.
+setFlagsFromString('--no-compilation-cache');
 
 /** A clean stop that takes longer is cut short. Docker kills after ten seconds. */
 const stopTimeoutMs = 9000;

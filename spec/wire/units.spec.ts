@@ -3,9 +3,10 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { expect } from 'chai';
-import type { Redis } from 'ioredis';
+import { Redis } from 'ioredis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { useRing } from '../support/ring-process.ts';
+import { useServer } from '../support/server-process.ts';
 
 const accounts = ['a', 'b', 'c', 'd'];
 const transfersCount = 60;
@@ -174,5 +175,23 @@ describe('units of work over a ring', () => {
       );
     }
     expect(outcomes).to.deep.equal([true, true, true, true, true, false]);
+  });
+});
+
+describe('a program that writes its arguments into its scripts', () => {
+  const server = useServer();
+
+  it('does not make the memory of a node grow', async () => {
+    const client = new Redis(server().port, '127.0.0.1');
+    const usedMb: number[] = [];
+    for (let round = 0; round < 24; round += 1) {
+      const numbers = Array.from({ length: 1000 }, (_, at) => round * 1000 + at);
+      await Promise.all(numbers.map((number) => client.eval(`return ${number}`, 0)));
+      usedMb.push(Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]) / 2 ** 20);
+    }
+    client.disconnect();
+    // The least of several has no garbage. Scripts that stay take 50 MB.
+    const grownMb = Math.min(...usedMb.slice(-8)) - Math.max(...usedMb.slice(0, 4));
+    expect(grownMb, `${usedMb.map(Math.round)}`).to.be.below(20);
   });
 });
