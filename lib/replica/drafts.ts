@@ -11,7 +11,7 @@ import { withoutFlushed } from '../causal/visible.ts';
 import { CurrentRow } from '../records/current.ts';
 import type { FlushStamps } from '../records/flush-stamps.ts';
 import { mergeInto } from '../records/incoming.ts';
-import { headPlaceOf, isElementOf, type Place } from '../records/place.ts';
+import { headPlaceOf, type Place } from '../records/place.ts';
 import type { System } from '../runtime/ports.ts';
 import { elementKinds, parseElement } from '../storage/element-keys.ts';
 import { Collection } from './collections/collection.ts';
@@ -20,7 +20,6 @@ import { Draft, type OpenDraft } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
 import type { PeerStamps } from './peer-stamps.ts';
 import type { RowChanges } from './row-changes.ts';
-import type { Pending } from './rows/overlay.ts';
 import { RowBatch, type RowSink } from './rows/row-batch.ts';
 import { type FindRow, nonEmpty, type Rows } from './rows/rows.ts';
 
@@ -198,9 +197,8 @@ export class Drafts {
   /** Settles once what was written to the elements of a key before is committed. */
   elementsCommitted(head: Place): Later<void> {
     if (this.#rows.isCommitted) return undefined;
-    const isOfKey = ({ place }: Pending): Place | undefined =>
-      place.hash32 === head.hash32 && isElementOf(place, head) ? place : undefined;
-    return this.settled(this.#rows.lists.placesOf(head) ?? foundOf(this.#rows.pending, isOfKey));
+    const listed = this.#rows.lists.placesOf(head);
+    return this.settled(listed ?? this.#rows.pendingElementsOf(head).map(({ place }) => place));
   }
 
   /** Settles once the newest rows of these keys are committed, or never will be. */

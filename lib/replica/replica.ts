@@ -114,7 +114,7 @@ export class Replica {
     this.elements = new ElementWatch(store, system.random, {
       bytesMax: options.cacheBytes * (1 / 2 - listsShare),
       flushed,
-      pending: () => this.rows.pending,
+      pendingElementsOf: (head) => this.rows.pendingElementsOf(head),
       mayHoldElements: (head) => this.rows.mayHoldElements(head),
       damaged: () => this.actors.renew(),
       inTurns: (steps) => inTurns(steps, system),

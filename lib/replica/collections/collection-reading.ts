@@ -6,7 +6,7 @@ import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
 import type { Dot } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
-import { isElementOf, type Place } from '../../records/place.ts';
+import type { Place } from '../../records/place.ts';
 import { crateRange, elementRange, isCrate } from '../../storage/element-keys.ts';
 import type { Put, Range } from '../../storage/storage.ts';
 import type { Store } from '../../storage/store.ts';
@@ -55,14 +55,13 @@ export class CollectionReading {
 
   /**
    * Answers with the collection as it is by the end; undefined: it would have to be read again.
-   * `pending`: the rows that are not committed yet, of all keys.
+   * `pending`: the rows of its elements that are not committed yet.
    */
-  async read(pending: Iterable<Pending>): Promise<Collection | undefined> {
+  async read(pending: readonly Pending[]): Promise<Collection | undefined> {
     const headEnd = this.#head.storageKey.length;
     const crates: PromiseLike<void>[] = [];
     for (const one of pending) {
       const { place, row } = one;
-      if (!isElementOf(place, this.#head)) continue;
       if (row.length === 0) this.#leaving.add(place.id);
       else if (isCrate(place.storageKey, headEnd)) crates.push(one.answer(undefined));
       else this.#changes.set(place.id, row);

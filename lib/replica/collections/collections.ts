@@ -21,8 +21,8 @@ import { type HeldCollection, HeldCollections } from './held-collections.ts';
 export interface CollectionsOptions extends ReadingPorts {
   readonly bytesMax: number;
   flushed(): FlushStamps;
-  /** The rows that are not committed yet, of all keys. */
-  pending(): Iterable<Pending>;
+  /** The rows of the elements of a key that are not committed yet. */
+  pendingElementsOf(head: Place): readonly Pending[];
   /** False: the storage certainly holds no element of the key. */
   mayHoldElements(head: Place): boolean;
 }
@@ -192,7 +192,7 @@ export class Collections {
     const collection = collectionUnder(head, row, this.#options.flushed().of(head.db));
     const reading = new CollectionReading(this.#store, this.#options, head, collection);
     this.#readings.set(id, reading);
-    reading.read(this.#options.pending()).then(
+    reading.read(this.#options.pendingElementsOf(head)).then(
       (read) => {
         this.#readings.delete(id);
         if (read !== undefined) this.#held.keep(id, read);

@@ -7,7 +7,7 @@ import { sameBytes } from '../../base/bytes.ts';
 import { type Chained, Chains } from '../../base/chains.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { Deferred } from '../../base/later.ts';
-import type { Place } from '../../records/place.ts';
+import { isElementOf, type Place } from '../../records/place.ts';
 import type { Waiter } from '../../storage/write-batch.ts';
 
 export class Pending implements Hash64, Chained<Pending> {
@@ -95,15 +95,24 @@ export class Pending implements Hash64, Chained<Pending> {
   }
 }
 
+/** A power of two, far above the keys that have elements in one batch. */
+const countsLength = 16_384;
+
 export class Overlay {
   readonly #rows = new Chains<Pending>();
+  /** How many of the rows are elements, by the last bits of the hash of their key. */
+  readonly #elementCounts = new Int32Array(countsLength);
 
   get isEmpty(): boolean {
     return this.#rows.size === 0;
   }
 
-  get pending(): Iterable<Pending> {
-    return this.#rows;
+  /** The rows of the elements of a key. Only a key that may have some costs a look at all. */
+  elementsOf(head: Place): readonly Pending[] {
+    if (this.#elementCounts[countIndexOf(head)] === 0) return [];
+    return [...this.#rows].filter(
+      ({ place }) => place.hash32 === head.hash32 && isElementOf(place, head),
+    );
   }
 
   /** Whether there is a row for any key with this hash. */
@@ -118,19 +127,31 @@ export class Overlay {
   /** Adds a row, replacing an older one of the key. */
   add(pending: Pending): void {
     const older = this.get(pending.place);
-    if (older !== undefined) this.#rows.remove(older);
+    if (older === undefined) this.#count(pending.place, 1);
+    else this.#rows.remove(older);
     this.#rows.add(pending);
   }
 
   /** Removes a row if it is still the newest of its key. */
   remove(pending: Pending): void {
-    this.#rows.remove(pending);
+    if (this.#rows.remove(pending)) this.#count(pending.place, -1);
   }
 
   /** Removes and returns all rows. */
   clear(): readonly Pending[] {
+    this.#elementCounts.fill(0);
     return this.#rows.clear();
   }
+
+  #count(place: Place, change: 1 | -1): void {
+    if (!place.isElement) return;
+    const at = countIndexOf(place);
+    this.#elementCounts[at] = (this.#elementCounts[at] as number) + change;
+  }
+}
+
+function countIndexOf({ hash32 }: Place): number {
+  return hash32 & (countsLength - 1);
 }
 
 function always(): boolean {

@@ -227,9 +227,9 @@ export class Rows implements RowSink<Pending> {
     return this.#overlay.isEmpty;
   }
 
-  /** What is not committed yet, of all keys. */
-  get pending(): Iterable<Pending> {
-    return this.#overlay.pending;
+  /** The rows of the elements of a key that are not committed yet. */
+  pendingElementsOf(head: Place): readonly Pending[] {
+    return this.#overlay.elementsOf(head);
   }
 
   /** False if the storage certainly holds no element of the key. */
