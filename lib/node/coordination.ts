@@ -264,6 +264,7 @@ export class Coordination {
     if (this.operations.isAlone && !this.#needed.topology.isAlone) this.#keepTrees();
     this.operations.follow();
     if (this.#needed.topology.isChanging) this.#pubsubPeers.ringChanged();
+    this.#pubsubPeers.forgetRemoved();
   }
 
   /** What was written while no member could ask for it is read for them once. */

@@ -84,6 +84,16 @@ export class RingPeers implements Peers {
     for (const feed of this.#feeds.values()) feed.retry();
   }
 
+  /** Forgets former members and their channels. A node with a link may be about to join. */
+  forgetRemoved(): void {
+    for (const [peer, feed] of this.#feeds) {
+      if (this.#members.isMember(peer) || this.reaches(peer)) continue;
+      feed.lose();
+      this.#feeds.delete(peer);
+      this.#pubsub.topics.forget(peer);
+    }
+  }
+
   tell(topics: readonly Topic[]): Later<void> {
     const told: PromiseLike<void>[] = [];
     for (const [peer, feed] of this.#feeds) {

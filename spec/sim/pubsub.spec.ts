@@ -81,6 +81,20 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(await ring.run(2, 'PUBLISH', 'b', 'x')).to.equal(1);
   });
 
+  it('keeps no channel of a member that has died and was removed', async () => {
+    const ring = await new SimRing(5, { nodes: 4, directives: { partitions: '16' } }).found();
+    await subscribed(ring, 1, 'SUBSCRIBE', 'both');
+    await subscribed(ring, 3, 'SUBSCRIBE', 'both', 'its own');
+    const kept = () => [...ring.at(0).pubsub.topics.all()].map(({ name }) => String(name));
+    expect(kept()).to.include.members(['both', 'its own']);
+    ring.crash(3, 'process');
+    ring.leave(3);
+    const removes = async () => (await ring.run(0, 'DYN.RING', 'REMOVE', 'n4')) === '+OK';
+    await ring.until(removes, 30_000, 'it is removed');
+    await ring.until(() => !kept().includes('its own'), 30_000, 'its channel is forgotten');
+    expect(await ring.run(0, 'PUBLISH', 'both', 'x')).to.equal(1);
+  });
+
   it('confirms at once what a client is subscribed to already', async () => {
     const ring = await new SimRing(8, { nodes: 3 }).found();
     const { session } = await subscribed(ring, 0, 'SUBSCRIBE', 'news');

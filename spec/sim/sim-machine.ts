@@ -10,6 +10,7 @@ import { Session } from '../../lib/commands/session.ts';
 import { Config } from '../../lib/config/config.ts';
 import { createNode, type Node } from '../../lib/node/node.ts';
 import type { Reply } from '../../lib/protocol/reply.ts';
+import { PubSub } from '../../lib/pubsub/pubsub.ts';
 import type { Clock, Log, System } from '../../lib/runtime/ports.ts';
 import { realSystem } from '../../lib/runtime/system.ts';
 import { ClientRegistry } from '../../lib/server/client-registry.ts';
@@ -65,6 +66,8 @@ export class SimMachine {
   startError: unknown;
   /** Ended processes so far; what belonged to an earlier one is void. */
   lives = 0;
+  /** Of the latest process. */
+  pubsub = new PubSub();
   readonly #time: VirtualTime;
   readonly #options: MachineOptions;
   readonly #speed: number;
@@ -125,10 +128,12 @@ export class SimMachine {
     }
     const config = new Config();
     for (const [name, value] of Object.entries(given)) config.give(name, value.split(' '));
+    this.pubsub = new PubSub();
     return createNode(config, {
       ...ports,
       transport: transport(system, config.text('cluster-name')),
       ...processPorts(this.#clients),
+      pubsub: this.pubsub,
     });
   }
 
