@@ -4,9 +4,11 @@
  * read from it. A handler parses its arguments, asks the coordinator, and returns a reply; it never
  * sees a socket.
  */
+
 import type { Later } from '../base/later.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { Reply } from '../protocol/reply.ts';
+import type { LookUp } from '../replica/look-up.ts';
 import type { Unit } from '../units/unit.ts';
 import type { CommandIndex } from './command-index.ts';
 import type { Diagnostics } from './diagnostics.ts';
@@ -141,6 +143,8 @@ export interface Command {
   readonly targetsBehind?: readonly KeyWord[];
   /** It names no keys, and does nothing inside a unit of work before that is committed. */
   readonly takesEffectOnCommit?: true;
+  /** It uses only the elements that it names; `byName` sets this with the handler. */
+  readonly looksUp?: LookUp;
   /** It is no write, but Redis hands it to replicas: CLIENT PAUSE WRITE holds it. */
   readonly mayReplicate?: true;
   readonly group: CommandGroup;

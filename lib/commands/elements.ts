@@ -8,10 +8,11 @@ import { findsName } from '../base/glob.ts';
 import { after, type Later } from '../base/later.ts';
 import type { Element } from '../collections/ordering.ts';
 import { Bulk, type Reply } from '../protocol/reply.ts';
+import type { LookUp } from '../replica/look-up.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
 import type { KeyElements } from '../units/key-elements.ts';
 import { argument, clampedInteger, firstKey, Options, scanCursor } from './arguments.ts';
-import type { Call, Handler } from './command.ts';
+import type { Call, Command, Handler } from './command.ts';
 import { type Fill, fillNow, mayFill } from './filling.ts';
 import { noteWrite, notify, tellMiss } from './key-notes.ts';
 import { type KeyEvent, keyEvents } from './notifier.ts';
@@ -25,9 +26,22 @@ export function reads(kind: ElementKind, run: OnElements): Handler {
   return together(firstKey, reading(kind, run));
 }
 
-/** As `reads`, for a command that reads the elements that it names, and asks for nothing else. */
-export function looksUp(kind: ElementKind, run: OnElements): Handler {
-  return onceAllCan(onlyAsUnit(reading(kind, run), firstKey, true));
+/** The part of a command's row that `byName` makes. */
+type ByName = Required<Pick<Command, 'looksUp' | 'handler'>>;
+
+/** A command that gets and sets the elements that it names, and asks for nothing else. */
+export function byName(looksUp: LookUp, run: Handler): ByName {
+  return { looksUp, handler: onceAllCan(onlyAsUnit(run, firstKey, looksUp)) };
+}
+
+export function readsByName(kind: ElementKind, run: OnElements): ByName {
+  return byName('reads', reading(kind, run));
+}
+
+/** `check`: as in `checked`. */
+export function writesByName(kind: ElementKind, run: OnElements, check?: Check): ByName {
+  const { looksUp, handler } = byName('writes', writing(kind, run));
+  return { looksUp, handler: check === undefined ? handler : checked(check, handler) };
 }
 
 function reading(kind: ElementKind, run: OnElements): Handler {
@@ -35,13 +49,17 @@ function reading(kind: ElementKind, run: OnElements): Handler {
 }
 
 export function writes(kind: ElementKind, run: OnElements): Handler {
-  return together(firstKey, (call, args) =>
-    run(elementsToChange(call, argument(args, 1), kind), call, args),
-  );
+  return together(firstKey, writing(kind, run));
 }
 
+function writing(kind: ElementKind, run: OnElements): Handler {
+  return (call, args) => run(elementsToChange(call, argument(args, 1), kind), call, args);
+}
+
+type Check = (args: readonly Buffer[]) => void;
+
 /** A command whose arguments are refused before its key is looked at. */
-export function checked(check: (args: readonly Buffer[]) => void, handler: Handler): Handler {
+export function checked(check: Check, handler: Handler): Handler {
   return (call, args) => {
     check(args);
     return handler(call, args);
@@ -111,7 +129,7 @@ export function anyElementsOf(call: Call, key: Buffer): KeyElements | undefined 
 /** Tells of a change; a key that has lost its last element is gone. */
 export function changed(call: Call, key: Buffer, event: KeyEvent, elements: KeyElements): void {
   if (!call.notifier.isOn) return;
-  const events = elements.size === 0 ? [event, keyEvents.del] : [event];
+  const events = elements.isThere ? [event] : [event, keyEvents.del];
   tell(call, key, elements.takeNews() ? [keyEvents.new, ...events] : events);
 }
 

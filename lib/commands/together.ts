@@ -9,6 +9,7 @@ import { after, isExpected, isLater, type Later, shaped } from '../base/later.ts
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { timesAnew } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
+import type { LookUp } from '../replica/look-up.ts';
 import type { System } from '../runtime/ports.ts';
 import { notHere, type Unit } from '../units/unit.ts';
 import { noOwnerOfAll, refusingApart } from './apart.ts';
@@ -117,7 +118,7 @@ export function untilTurnEnds<T>(
 
 export interface UnitTerms {
   /** See `UnitNeeds`. */
-  readonly looksUp?: boolean;
+  readonly looksUp?: LookUp | undefined;
   /** The key that gets elements, if the others only give some. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
 }
@@ -163,7 +164,7 @@ export function asUnit(
 export function onlyAsUnit(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  looksUp = false,
+  looksUp?: LookUp,
 ): Handler {
   return asUnit(handler, keysOf, refusingApart(keysOf, noOwnerOfAll('command')), { looksUp });
 }

@@ -174,6 +174,11 @@ export function headPlaceOf(element: Place): Place {
   return element.head;
 }
 
+/** The id of a key, for its elements too. */
+export function keyIdOf(place: Place): string {
+  return place.isElement ? headPlaceOf(place).id : place.id;
+}
+
 export function isElementOf({ isElement, storageKey }: Place, head: Place): boolean {
   const headEnd = head.storageKey.length;
   if (!isElement || headBytesOf(storageKey) !== headEnd) return false;

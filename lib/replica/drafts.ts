@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { borrowedBytesMax, emptyBytes, mapKey } from '../base/bytes.ts';
-import { after, type Later, nothing } from '../base/later.ts';
+import { after, Deferred, type Later, nothing } from '../base/later.ts';
 import { flatOf, foundOf } from '../base/lists.ts';
 import type { Record, Stamp } from '../causal/record.ts';
 import { withoutFlushed } from '../causal/visible.ts';
@@ -18,6 +18,7 @@ import { Collection } from './collections/collection.ts';
 import type { ElementWatch } from './collections/element-watch.ts';
 import { Draft, type OpenDraft } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
+import type { DoesWithout } from './look-up.ts';
 import type { PeerStamps } from './peer-stamps.ts';
 import type { RowChanges } from './row-changes.ts';
 import { RowBatch, type RowSink } from './rows/row-batch.ts';
@@ -48,29 +49,52 @@ export class Drafts {
 
   /**
    * Runs `body` in one turn, once the rows of these keys, and their elements, are in memory. `open`
-   * hands out any key of which that is true.
+   * hands out any key of which that is true. `doesWithout`: see look-up.ts.
    */
-  together<T>(places: readonly Place[], nowMs: number, body: (open: OpenDraft) => T): Later<T> {
+  together<T>(
+    places: readonly Place[],
+    nowMs: number,
+    body: (open: OpenDraft) => T,
+    doesWithout?: DoesWithout,
+  ): Later<T> {
+    const { collections } = this.#elements;
+    const lacks = (place: Place, found: Buffer | undefined): boolean =>
+      found !== undefined &&
+      this.#lacksElements(place, found) &&
+      doesWithout?.(this.of(place, found, nowMs)) !== true;
     const run = (find: FindRow): Later<T> => {
-      const missing = places.filter((place) => this.#lacksElements(place, find(place)));
+      const missing = places.filter((place) => lacks(place, find(place)));
       if (missing.length === 0) {
-        return body((place, flushedBy) => this.#open(place, find(place), nowMs, flushedBy));
+        if (doesWithout !== undefined) this.#loadBehind(places, find);
+        return body((place, flushedBy) => {
+          const found = find(place);
+          return found && !lacks(place, found)
+            ? this.of(place, found, nowMs, flushedBy)
+            : undefined;
+        });
       }
-      const letGo = this.#elements.collections.need(places);
+      const letGo = collections.need(places);
       return this.#loadAll(missing, find)
         .then(() =>
           places.every((place) => find(place) !== undefined)
             ? run(find)
-            : this.together(places, nowMs, body),
+            : this.together(places, nowMs, body, doesWithout),
         )
         .finally(letGo);
     };
     // Keys whose elements have to be loaded are held meanwhile, so that nothing overtakes.
-    const isReady = (find: FindRow): boolean =>
-      !places.some((place) => this.#lacksElements(place, find(place)));
+    const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
     // A unit asks for elements when it has run without them.
     const goesOn = places.some(({ isElement }) => isElement);
     return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
+  }
+
+  #loadBehind(places: readonly Place[], find: FindRow): void {
+    for (const place of places.slice(0, loadsMax)) {
+      const found = find(place);
+      if (found === undefined || !this.#lacksElements(place, found)) continue;
+      this.#elements.collections.loadBehind(place, nonEmpty(found));
+    }
   }
 
   async #loadAll(heads: readonly Place[], find: FindRow): Promise<void> {
@@ -98,15 +122,6 @@ export class Drafts {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
     const isLong = found !== undefined && found.length > borrowedBytesMax;
     if (isLong && this.#rows.isBusy(place)) return undefined;
-    return this.#open(place, found, nowMs, flushedBy);
-  }
-
-  #open(
-    place: Place,
-    found: Buffer | undefined,
-    nowMs: number,
-    flushedBy: Stamp | undefined,
-  ): Draft | undefined {
     if (found === undefined || this.#lacksElements(place, found)) return undefined;
     return this.of(place, found, nowMs, flushedBy);
   }
@@ -131,9 +146,8 @@ export class Drafts {
     return new Draft(place, row, new CurrentRow(row, flushedBy, nowMs, issuers), none);
   }
 
-  #lacksElements(place: Place, found: Buffer | undefined): boolean {
-    if (place.isElement || found === undefined) return false;
-    return this.#elements.collections.isMissing(place, nonEmpty(found));
+  #lacksElements(place: Place, found: Buffer): boolean {
+    return !place.isElement && this.#elements.collections.isMissing(place, nonEmpty(found));
   }
 
   /**
@@ -141,6 +155,15 @@ export class Drafts {
    * it, or nothing. What it was based on is committed no later.
    */
   commit(changed: readonly Draft[], isAlone: () => boolean = () => false): Later<void> {
+    const stored = this.#writeAll(changed, isAlone);
+    // No commit is over at once, so it was refused. What is being read has followed it.
+    if (stored instanceof Deferred && !stored.pending) {
+      for (const { place } of changed) this.#elements.collections.spoilReading(place);
+    }
+    return stored;
+  }
+
+  #writeAll(changed: readonly Draft[], isAlone: () => boolean): Later<void> {
     const [first] = changed;
     if (first === undefined) return undefined;
     if (changed.length === 1) return this.#write(this.#rows, first, isAlone)?.answer(undefined);

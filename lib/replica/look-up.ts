@@ -1,38 +1,57 @@
 /**
- * Units of work that read elements by name and need no others. They do not wait until a collection
- * is in memory: each element has a row of its own, unless it is in a crate. The collection is read
- * behind them, for those that need all of it.
+ * Units of work that read or write elements by name and need no others. They do not wait until a
+ * collection is in memory: each element has a row of its own, unless it is in a crate. So they cost
+ * the same whatever its size, also where far more is stored than fits into memory.
  */
-import { emptyBytes } from '../base/bytes.ts';
-import { after, type Later } from '../base/later.ts';
-import { fillsOf } from '../records/head-row.ts';
-import type { Place } from '../records/place.ts';
-import type { OpenDraft } from './draft.ts';
-import type { Replica } from './replica.ts';
-import { nonEmpty } from './rows/rows.ts';
+import type { Record } from '../causal/record.ts';
+import { compareVersions } from '../causal/version-vector.ts';
+import { showsSame } from '../causal/visible.ts';
+import { fillsIn } from '../records/fills.ts';
+import type { Draft } from './draft.ts';
 
-/** As `Drafts.together`, which waits for the elements as well. */
-export function lookUpTogether<T>(
-  replica: Replica,
-  places: readonly Place[],
-  nowMs: number,
-  body: (open: OpenDraft) => T,
-): Later<T> {
-  const looked = replica.rows.together(places, (find) => {
-    const rows = places.map((place) => nonEmpty(find(place) ?? emptyBytes));
-    if (rows.some((row) => row !== undefined && fillsOf(row).length > 0)) return undefined;
-    for (const place of places) {
-      const found = find(place);
-      if (found === undefined || place.isElement) continue;
-      replica.elements.collections.loadBehind(place, nonEmpty(found));
-    }
-    const answer = body((place) => {
-      const found = find(place);
-      return found && replica.drafts.of(place, found, nowMs);
-    });
-    return { answer };
-  });
-  return after(looked, (found) =>
-    found === undefined ? replica.drafts.together(places, nowMs, body) : found.answer,
-  );
+/** What a unit does with the elements that it names. It removes none: that may end the key. */
+export type LookUp = 'reads' | 'writes';
+
+/** Whether a unit can do without the elements of this key in memory. */
+export type DoesWithout = (head: Draft) => boolean;
+
+/** What several commands or units do together; undefined: one of them needs whole collections. */
+export function lookUpOfAll<T>(
+  all: readonly T[],
+  lookUpOf: (one: T) => LookUp | undefined,
+): LookUp | undefined {
+  let together: LookUp = 'reads';
+  for (const one of all) {
+    const lookUp = lookUpOf(one);
+    if (lookUp === undefined) return undefined;
+    if (lookUp === 'writes') together = lookUp;
+  }
+  return together;
+}
+
+function hasNoCrates({ record }: Draft): boolean {
+  return fillsIn(record).length === 0;
+}
+
+/**
+ * A new life of a key has to cover the elements of the last. And where two sides have removed all
+ * elements of a key, what comes next must not inherit its expiry: only the whole shows that.
+ */
+function livesOn(head: Draft): boolean {
+  return head.collectionShown !== 0 && head.record.siblings.every((one) => one.expireAtMs === 0);
+}
+
+/** By the record of this node. */
+export const doesWithout: { readonly [lookUp in LookUp]: DoesWithout } = {
+  reads: hasNoCrates,
+  writes: (head) => livesOn(head) && hasNoCrates(head),
+};
+
+/** The same over a ring. `known`: what a quorum holds of the keys, by their ids. */
+export function doesWithoutIn(known: ReadonlyMap<string, Record>, lookUp: LookUp): DoesWithout {
+  return (head) => {
+    const record = known.get(head.place.id);
+    if (record === undefined || compareVersions(record.vv, head.vv) !== 'equal') return false;
+    return showsSame(record, head.record) && doesWithout[lookUp](head);
+  };
 }

@@ -6,6 +6,7 @@
  * Names and values are bytes as text (`mapKey`). The first element makes the key, the last one
  * takes it along, with its expiry.
  */
+import { assert } from '../base/assert.ts';
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
 import { longMin } from '../base/long-turns.ts';
@@ -73,7 +74,7 @@ export class KeyElements {
   readonly #head: Draft;
   readonly kind: ElementKind;
   readonly #changes: UnitChanges;
-  /** undefined: not all elements are in memory, so each is read by itself. */
+  /** undefined: they are not in memory, so each is read and written by itself (look-up.ts). */
   readonly #known: Collection | undefined;
   #isNew = false;
   #isTold = false;
@@ -152,7 +153,16 @@ export class KeyElements {
 
   /** Returns the value before; undefined: the element is new. */
   set(name: string, value: string): string | undefined {
-    return this.#put(name, value, false);
+    return this.#known === undefined ? this.#write(name, value) : this.#put(name, value, false);
+  }
+
+  #write(name: string, value: string): string | undefined {
+    assert(this.#isShown(), 'elements are written by name only into a key that lives');
+    const draft = this.#changes.openElement(this.#placeOf(name));
+    const before = valueUnder(this.#head.vv, draft.record);
+    const sibling = plainSibling(draft.issue(draft.vv), brieflyFrom(value));
+    this.#changes.change(draft, putCoveringAll(draft, sibling));
+    return before;
   }
 
   /** As `set`, for a name that was made up just now: nothing has to be looked up for it. */

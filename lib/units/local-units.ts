@@ -7,7 +7,7 @@ import type { Gates } from '../coordinator/common/gates.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import type { Locator, Place } from '../records/place.ts';
 import type { OpenDraft } from '../replica/draft.ts';
-import { lookUpTogether } from '../replica/look-up.ts';
+import { doesWithout, type LookUp } from '../replica/look-up.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Parcels } from './parcels.ts';
@@ -61,12 +61,12 @@ class LocalGround implements UnitGround {
   readonly outside: Coordinator;
   readonly locator: Locator;
   readonly #options: LocalUnitsOptions;
-  readonly #looksUp: boolean | undefined;
+  readonly #looksUp: LookUp | undefined;
   readonly #recipient: Recipient | undefined;
 
   constructor(
     options: LocalUnitsOptions,
-    looksUp: boolean | undefined,
+    looksUp: LookUp | undefined,
     recipient: Recipient | undefined,
   ) {
     this.#recipient = recipient;
@@ -102,9 +102,8 @@ class LocalGround implements UnitGround {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
     if (gates.areOpen) {
-      return this.#looksUp === true
-        ? lookUpTogether(replica, places, nowMs, turn)
-        : replica.drafts.together(places, nowMs, turn);
+      const looksUp = this.#looksUp;
+      return replica.drafts.together(places, nowMs, turn, looksUp && doesWithout[looksUp]);
     }
     const slots = new Set(places.map(({ slot }) => slot));
     return gates.hold([...slots], () =>

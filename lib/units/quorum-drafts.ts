@@ -13,6 +13,7 @@ import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
 import type { Place } from '../records/place.ts';
 import type { OpenDraft } from '../replica/draft.ts';
+import { doesWithoutIn, type LookUp } from '../replica/look-up.ts';
 import type { Loan } from './loans.ts';
 import type { Life } from './unit-commits.ts';
 import { late } from './unit-deadline.ts';
@@ -29,6 +30,7 @@ const readsMax = 500;
 /** How the keys of a unit are read. */
 export interface Terms {
   readonly r: number | undefined;
+  readonly looksUp: LookUp | undefined;
   readonly loan: Loan;
   readonly life: Life;
 }
@@ -55,35 +57,36 @@ export class QuorumDrafts {
     turn: (nowMs: number, known: OpenDraft, open: OpenDraft) => A,
   ): Promise<{ readonly answer: A } | undefined> {
     const { replica, system, expiries, succession } = this.#parts;
-    const { loan, life } = terms;
+    const { looksUp, loan, life } = terms;
     const { flushed } = replica;
     const beganMs = system.clock.monotonicMs();
     const known = await this.#read(places, terms);
     const nowMs = await expiries.settled(flatOf(known.values(), ({ siblings }) => siblings));
     // A flush came in between: what was read is gone.
     if (replica.flushed !== flushed) return this.together(places, terms, turn);
-    const decide = () =>
-      replica.drafts.together(places, nowMs, (open) => {
-        if (!life.isOver.pending) throw late();
-        if (!loan.isInForce()) return undefined;
-        // Others may have decided on this node's own keys meanwhile.
-        if (succession.hasCeasedSince(beganMs)) return undefined;
-        const openKnown: OpenDraft = (place, flushedBy = 0) => {
-          const record = known.get(place.id);
-          const isKnown = place.isElement || record !== undefined;
-          const draft = isKnown ? open(place, flushedBy) : undefined;
-          if (draft !== undefined && record !== undefined) {
-            // A unit before this one, in the same turn, may have emptied the database.
-            const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
-            const left = withoutFlushed(replica.withoutForgotten(place, record), stamp);
-            const whole = merge(draft.record, left);
-            draft.learn(whole, showsSame(whole, record));
-          }
-          return draft;
-        };
-        const answer = turn(nowMs, openKnown, open);
-        return { answer };
-      });
+    const decideOn = (open: OpenDraft) => {
+      if (!life.isOver.pending) throw late();
+      if (!loan.isInForce()) return undefined;
+      // Others may have decided on this node's own keys meanwhile.
+      if (succession.hasCeasedSince(beganMs)) return undefined;
+      const openKnown: OpenDraft = (place, flushedBy = 0) => {
+        const record = known.get(place.id);
+        const isKnown = place.isElement || record !== undefined;
+        const draft = isKnown ? open(place, flushedBy) : undefined;
+        if (draft !== undefined && record !== undefined) {
+          // A unit before this one, in the same turn, may have emptied the database.
+          const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
+          const left = withoutFlushed(replica.withoutForgotten(place, record), stamp);
+          const whole = merge(draft.record, left);
+          draft.learn(whole, showsSame(whole, record));
+        }
+        return draft;
+      };
+      const answer = turn(nowMs, openKnown, open);
+      return { answer };
+    };
+    const doesWithout = looksUp && doesWithoutIn(known, looksUp);
+    const decide = () => replica.drafts.together(places, nowMs, decideOn, doesWithout);
     const decided = await decide();
     if (decided !== undefined) return decided;
     // With thousands of keys this node may have been too busy to renew the loan.

@@ -13,6 +13,7 @@ import { newestOfRing } from '../coordinator/ring-flush.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
+import { type LookUp, lookUpOfAll } from '../replica/look-up.ts';
 import type { WaitReason } from '../runtime/long-waits.ts';
 import { pause } from '../runtime/ports.ts';
 import { Borrower, type Loan, type LoanPorts } from './loans.ts';
@@ -59,6 +60,7 @@ interface Waiting extends Turn {
   /** The keys by which this node was chosen. */
   readonly known: readonly Place[];
   readonly r: number | undefined;
+  readonly looksUp: LookUp | undefined;
   readonly life: Life;
   run(basis: Basis): void;
 }
@@ -145,7 +147,7 @@ export class RingUnits implements Units {
   }
 
   #begin<T>(
-    { r, w }: UnitNeeds,
+    { r, w, looksUp }: UnitNeeds,
     places: readonly Place[],
     life: Life,
     { advance, awaits, renew }: Deadline,
@@ -190,6 +192,7 @@ export class RingUnits implements Units {
           known: places,
           sinceMs: system.clock.monotonicMs(),
           r,
+          looksUp,
           life,
           run,
           fail,
@@ -245,7 +248,8 @@ export class RingUnits implements Units {
     try {
       // Only from the loan on does this node keep the rows of keys that get other owners.
       if (!this.#owns(places)) return waiting;
-      const served = await this.#drafts.together(places, { r, loan, life }, (atMs, known, open) => {
+      const terms = { r, looksUp: lookUpOfAll(waiting, (one) => one.looksUp), loan, life };
+      const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
         const voids = new VoidRuns(open, known);
         const nowMs = clock.monotonicMs();
         const usedMs = Math.max(turnMs, (nowMs - beganMs) * turnShare);

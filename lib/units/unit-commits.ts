@@ -14,7 +14,7 @@ import { uncertain } from '../coordinator/common/unanswered.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
 import type { WriteParts } from '../coordinator/writes/quorum-write.ts';
 import { Replication } from '../coordinator/writes/replication.ts';
-import { headPlaceOf, type Place } from '../records/place.ts';
+import { keyIdOf, type Place } from '../records/place.ts';
 import type { Draft } from '../replica/draft.ts';
 import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
@@ -189,12 +189,12 @@ export class UnitCommits {
   /** Readers of a collection wait until what they have seen is held by W nodes. */
   #note(changed: Outcome['changed'], outcome: Deferred<void>): void {
     if (changed.length > 1) {
-      const keys = new Set(changed.map(({ place }) => keyOf(place)));
+      const keys = new Set(changed.map(({ place }) => keyIdOf(place)));
       if (keys.size > 1) this.#parts.undelivered.note(keys, outcome);
     }
     for (const { place } of changed) {
       if (!place.isElement) continue;
-      const id = keyOf(place);
+      const id = keyIdOf(place);
       if (this.#deliveries.get(id) === outcome) continue;
       this.#deliveries.set(id, outcome);
       const end = (): void => {
@@ -233,11 +233,6 @@ export class UnitCommits {
     for (const delivery of deliveries) listenTo(stored, delivery);
     return outcome;
   }
-}
-
-/** The id of a key, for its elements too. */
-function keyOf(place: Place): string {
-  return place.isElement ? headPlaceOf(place).id : place.id;
 }
 
 function listenTo(stored: Later<void>, delivery: Waiter): void {

@@ -11,6 +11,7 @@ import type { Later } from '../base/later.ts';
 import type { Dot } from '../causal/record.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { Place } from '../records/place.ts';
+import type { LookUp } from '../replica/look-up.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
 import type { KeyElements } from './key-elements.ts';
 
@@ -128,8 +129,8 @@ export interface UnitNeeds {
   /** Answers to a read, and durable copies of what is written; default: the node's R and W. */
   readonly r?: number | undefined;
   readonly w?: number | undefined;
-  /** The unit reads only elements that it names: the others need not be in memory. */
-  readonly looksUp?: boolean | undefined;
+  /** The unit uses only elements that it names: the others need not be in memory. */
+  readonly looksUp?: LookUp | undefined;
   /** Gets what the unit takes. Left out: that stays taken, whatever becomes of the answer. */
   readonly recipient?: Recipient | undefined;
 }

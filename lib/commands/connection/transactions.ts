@@ -21,6 +21,7 @@ import { flatOf } from '../../base/lists.ts';
 import type { PeerRef } from '../../coordinator/common/coordinator.ts';
 import { timesAnew } from '../../coordinator/succession/succession.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
 import { nextTurn } from '../../runtime/in-turns.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
@@ -172,6 +173,10 @@ interface Batch {
   readonly used: readonly Buffer[];
 }
 
+function lookUpOf({ entry }: QueuedCommand): LookUp | undefined {
+  return entry.row.looksUp;
+}
+
 /** All commands as one unit of work, unless something watched has changed. */
 function execTogether(
   call: Call,
@@ -182,7 +187,8 @@ function execTogether(
   const { r, w } = session;
   const keys = used.map((key) => ({ db, key }));
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
-  const needs = { keys: [...watched, ...keys], r, w, recipient: session };
+  const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
+  const needs = { keys: [...watched, ...keys], r, w, looksUp, recipient: session };
   const run = (unit: Unit): Reply => {
     session.db = db;
     return withFork(session, unit, () => {

@@ -18,12 +18,13 @@ import {
   bulksOfNames,
   changed,
   checked,
-  looksUp,
   namesFrom,
   type OnElements,
   reads,
+  readsByName,
   scans,
   writes,
+  writesByName,
 } from '../elements.ts';
 import { wrongArgumentCount } from '../errors.ts';
 import { firstArgument } from '../key-positions.ts';
@@ -137,7 +138,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the string value of a hash field',
     syntax: 'key field value [field value ...]',
-    handler: checked(hasPairs('hset'), writes('hash', hset)),
+    ...writesByName('hash', hset, hasPairs('hset')),
   },
   {
     ...write,
@@ -146,7 +147,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set multiple hash fields to multiple values',
     syntax: 'key field value [field value ...]',
-    handler: checked(hasPairs('hmset'), writes('hash', hmset)),
+    ...writesByName('hash', hmset, hasPairs('hmset')),
   },
   {
     ...write,
@@ -155,7 +156,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the value of a hash field, only if the field does not exist',
     syntax: 'key field value',
-    handler: writes('hash', hsetnx),
+    ...writesByName('hash', hsetnx),
   },
   {
     ...read,
@@ -164,7 +165,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the value of a hash field',
     syntax: 'key field',
-    handler: looksUp('hash', hget),
+    ...readsByName('hash', hget),
   },
   {
     ...read,
@@ -173,7 +174,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the values of all the given hash fields',
     syntax: 'key field [field ...]',
-    handler: looksUp('hash', hmget),
+    ...readsByName('hash', hmget),
   },
   {
     ...readAll,
@@ -218,7 +219,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Determine if a hash field exists',
     syntax: 'key field',
-    handler: looksUp('hash', (fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
+    ...readsByName('hash', (fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
   },
   {
     ...onHash,
@@ -237,7 +238,7 @@ export const hashCommands: readonly Command[] = [
     since: '3.2.0',
     summary: 'Get the length of the value of a hash field',
     syntax: 'key field',
-    handler: looksUp(
+    ...readsByName(
       'hash',
       (fields, _, args) => (fields.get(mapKey(argument(args, 2))) ?? '').length,
     ),
@@ -249,7 +250,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Increment the integer value of a hash field by the given number',
     syntax: 'key field increment',
-    handler: checked((args) => integer64(argument(args, 3)), writes('hash', hincrby)),
+    ...writesByName('hash', hincrby, (args) => integer64(argument(args, 3))),
   },
   {
     ...write,
@@ -258,7 +259,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Increment the float value of a hash field by the given amount',
     syntax: 'key field increment',
-    handler: checked((args) => finite(argument(args, 3)), writes('hash', hincrbyfloat)),
+    ...writesByName('hash', hincrbyfloat, (args) => finite(argument(args, 3))),
   },
   {
     ...readAll,

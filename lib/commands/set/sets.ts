@@ -11,13 +11,14 @@ import {
   changed,
   checked,
   elementsToChange,
-  looksUp,
   namesFrom,
   type OnElements,
   reads,
+  readsByName,
   scans,
   together,
   writes,
+  writesByName,
 } from '../elements.ts';
 import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { setEvent } from '../notifier.ts';
@@ -129,7 +130,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Add one or more members to a set',
     syntax: 'key member [member ...]',
-    handler: writes('set', sadd),
+    ...writesByName('set', sadd),
   },
   {
     ...onSet,
@@ -148,7 +149,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Determine if a given value is a member of a set',
     syntax: 'key member',
-    handler: looksUp('set', (set, _, args) => isMember(set, argument(args, 2))),
+    ...readsByName('set', (set, _, args) => isMember(set, argument(args, 2))),
   },
   {
     ...read,
@@ -157,7 +158,7 @@ export const setCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Returns the membership associated with the given elements for a set',
     syntax: 'key member [member ...]',
-    handler: looksUp('set', (set, _, args) => args.slice(2).map((member) => isMember(set, member))),
+    ...readsByName('set', (set, _, args) => args.slice(2).map((member) => isMember(set, member))),
   },
   {
     ...onSet,

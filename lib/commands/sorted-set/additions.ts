@@ -6,7 +6,7 @@ import { DoubleReply, type Reply } from '../../protocol/reply.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
 import { argument, double, leadingFlags } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
-import { changed, elementsToChange, onFirstKey } from '../elements.ts';
+import { changed, elementsToChange } from '../elements.ts';
 import { sortedSetEvent } from '../notifier.ts';
 
 const flagNames = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
@@ -83,17 +83,17 @@ function add(members: KeyElements, call: Call, key: Buffer, request: Request): R
   return flags.has('ch') ? added + updated : added;
 }
 
-export const zadd: Handler = onFirstKey((call, args) => {
+export const zadd: Handler = (call, args) => {
   const request = readRequest(args);
   const key = argument(args, 1);
   return add(elementsToChange(call, key, 'sortedSet'), call, key, request);
-});
+};
 
 const increment: Flags = new Set(['incr'] as const);
 
 /** Where the increment belongs, a flag of ZADD counts as one, and nothing is left to add. */
-export const zincrby: Handler = onFirstKey((call, args) => {
+export const zincrby: Handler = (call, args) => {
   const { additions } = readRequest(args);
   const key = argument(args, 1);
   return add(elementsToChange(call, key, 'sortedSet'), call, key, { flags: increment, additions });
-});
+};

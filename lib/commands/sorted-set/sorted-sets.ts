@@ -3,7 +3,7 @@
  * (`collections/scores.ts`), so that the order of the values is that of the set.
  */
 import type { Command } from '../command.ts';
-import { checked, looksUp, reads, writes } from '../elements.ts';
+import { byName, checked, reads, readsByName, writes } from '../elements.ts';
 import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { checkPick } from '../picks.ts';
 import { zadd, zincrby } from './additions.ts';
@@ -29,7 +29,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Add one or more members to a sorted set, or update their scores',
     syntax: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
-    handler: zadd,
+    ...byName('writes', zadd),
   },
   {
     ...write,
@@ -38,7 +38,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Increment the score of a member in a sorted set',
     syntax: 'key increment member',
-    handler: zincrby,
+    ...byName('writes', zincrby),
   },
   {
     ...remove,
@@ -56,7 +56,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Get the score of a member in a sorted set',
     syntax: 'key member',
-    handler: looksUp('sortedSet', zscore),
+    ...readsByName('sortedSet', zscore),
   },
   {
     ...read,
@@ -65,7 +65,7 @@ const memberCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Get the scores of the given members in a sorted set',
     syntax: 'key member [member ...]',
-    handler: looksUp('sortedSet', zmscore),
+    ...readsByName('sortedSet', zmscore),
   },
   {
     ...read,

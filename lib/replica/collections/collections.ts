@@ -9,7 +9,7 @@ import type { Stamp } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
 import type { FlushStamps } from '../../records/flush-stamps.ts';
 import { collectionIn, fillsOf } from '../../records/head-row.ts';
-import { headPlaceOf, type Place } from '../../records/place.ts';
+import { headPlaceOf, keyIdOf, type Place } from '../../records/place.ts';
 import { readStanding, versionVectorIn } from '../../records/stored-record.ts';
 import { isCrate } from '../../storage/element-keys.ts';
 import type { Store } from '../../storage/store.ts';
@@ -17,6 +17,7 @@ import type { Pending } from '../rows/overlay.ts';
 import { Collection } from './collection.ts';
 import { CollectionReading, type ReadingPorts } from './collection-reading.ts';
 import { type HeldCollection, HeldCollections } from './held-collections.ts';
+import { LoadPace } from './load-pace.ts';
 
 export interface CollectionsOptions extends ReadingPorts {
   readonly bytesMax: number;
@@ -31,6 +32,7 @@ export class Collections {
   readonly #store: Store;
   readonly #options: CollectionsOptions;
   readonly #held: HeldCollections;
+  readonly #pace = new LoadPace();
   /** By the id of the key. */
   readonly #readings = new Map<string, CollectionReading>();
 
@@ -106,9 +108,13 @@ export class Collections {
     return this.#readings.get(head.id)?.done ?? this.#begin(head, row && own(row));
   }
 
-  /** As `load`, for those that come later: nothing waits for it. */
+  /** An element was looked up: its collection may be read for later, and nothing waits for it. */
   loadBehind(head: Place, row: Buffer | undefined): void {
-    outcomeOf(() => this.load(head, row), nothing, nothing);
+    if (this.isBeingRead(head)) return;
+    const { isRoomy } = this;
+    if (!isRoomy && !this.#pace.admits()) return;
+    const ended = isRoomy ? nothing : () => this.#pace.loaded(this.countOf(head));
+    outcomeOf(() => this.load(head, row), ended, ended);
   }
 
   /** None of these makes room for others until the answer is called. */
@@ -163,9 +169,13 @@ export class Collections {
 
   /** A change of a key or element was refused, which the collection in memory has followed. */
   forgetKey(place: Place): void {
-    const { id } = place.isElement ? headPlaceOf(place) : place;
-    this.#readings.get(id)?.spoil();
-    this.#held.drop(id);
+    this.spoilReading(place);
+    this.#held.drop(keyIdOf(place));
+  }
+
+  /** The same for a change that a unit takes back in memory by itself. */
+  spoilReading(place: Place): void {
+    this.#readings.get(keyIdOf(place))?.spoil();
   }
 
   /** The rows in memory may not be those of the storage. */
