@@ -25,6 +25,8 @@ export interface ReadingPorts {
 
 const pageRows = 1000;
 const cratePage = 4;
+/** So many changes are taken over in the last turn. */
+const fewChanges = 1000;
 
 export class CollectionReading {
   /** For those that wait for the collection. */
@@ -34,7 +36,7 @@ export class CollectionReading {
   readonly #head: Place;
   readonly #collection: Collection;
   /** New rows of elements by their storage keys, as text; undefined: deleted. */
-  readonly #changes = new Map<string, Buffer | undefined>();
+  #changes = new Map<string, Buffer | undefined>();
   /**
    * Rows of elements that the storage was about to delete when this began. What a crate says of the
    * same elements still holds.
@@ -69,10 +71,27 @@ export class CollectionReading {
     // These are read from the storage, before all else.
     if (crates.length > 0) await Promise.all(crates);
     await this.#readAll();
+    // More come meanwhile. Where they are no fewer, clients have to wait for the rest.
+    for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before; ) {
+      before = this.#changes.size;
+      if (before <= fewChanges) break;
+      await this.#ports.inTurns(this.#takeChanges());
+    }
+    for (const _ of this.#takeChanges());
     const collection = this.#collection;
-    for (const [id, row] of this.#changes) collection.take(fromMapKey(id), headEnd, row);
     const isWhole = this.#headRow === undefined || collection.followRow(this.#headRow);
     return isWhole && !this.#isVoid ? collection : undefined;
+  }
+
+  /** Takes over the changes so far, in short steps. */
+  *#takeChanges(): Generator<void> {
+    const changes = this.#changes;
+    this.#changes = new Map();
+    const headEnd = this.#head.storageKey.length;
+    for (const [id, row] of changes) {
+      this.#collection.take(fromMapKey(id), headEnd, row);
+      yield;
+    }
   }
 
   /** A new row of an element; undefined: the `previous` one was deleted. */
