@@ -20,23 +20,31 @@ import type { Outcome } from './simulate.ts';
 
 const troubles = [
   ...(['none', 'crowd', 'crash', 'crash', 'dark', 'dark', 'restart', 'restart'] as const),
-  ...(['pause', 'cut', 'long pause'] as const),
+  ...(['pause', 'cut', 'long pause', 'slow disks'] as const),
 ] as const;
 type Trouble = (typeof troubles)[number];
 /** Nodes may disagree on what is up. */
 const divisive: ReadonlySet<Trouble> = new Set(['cut', 'long pause']);
 
-const calm: ReadonlySet<Trouble> = new Set(['none', 'crowd']);
-/**
- * At each node more clients want the first account than it does requests at once. Another node
- * decides on the second.
- */
+const calm: ReadonlySet<Trouble> = new Set(['none', 'crowd', 'slow disks']);
+/** Deposits and transfers follow each other closely, on two accounts. */
+const pressing: ReadonlySet<Trouble> = new Set(['crowd', 'slow disks']);
+/** Different nodes decide on them. */
 const crowded = ['ann', 'eve'];
+/** At each node more clients want the first account than it does requests at once. */
 const crowdClients = 300;
+const requestsOfClient: { readonly [trouble in Trouble]?: readonly [number, number] } = {
+  crowd: [1, 3],
+  'slow disks': [30, 80],
+};
+/** Longer than any run. */
+const lifeSeconds = 86_400;
 
 const accounts = ['ann', 'bob', 'eve', 'joe'];
 /** A node that is silent for 800 ms is called down. */
 const pauseMsMax = 600;
+/** A borrower's read overtakes the commit of a disk that is so many times slower. */
+const slownessMax = 20;
 /** From its request until the last owner has stored it, a unit takes about so long. */
 const unitMs = 12;
 
@@ -86,7 +94,7 @@ class Bank {
     this.#errands = errands;
     this.#random = random;
     this.#trouble = random.pick(troubles);
-    this.#accounts = this.#trouble === 'crowd' ? crowded : accounts;
+    this.#accounts = pressing.has(this.#trouble) ? crowded : accounts;
     this.#isText = random.chance(0.5);
     this.#calm = random.below(8);
     this.#blows = calm.has(this.#trouble) ? 0 : random.between(1, 3);
@@ -96,9 +104,13 @@ class Bank {
     const { ring } = this.#errands;
     const random = this.#random;
     const isCrowd = this.#trouble === 'crowd';
+    if (this.#trouble === 'slow disks') {
+      for (const { disk } of ring.machines) disk.slowness = random.between(1, slownessMax);
+    }
     const clients = isCrowd ? crowdClients : random.between(3, 6);
+    const [fewest, most] = requestsOfClient[this.#trouble] ?? [5, 20];
     const visits = Array.from({ length: clients }, (_, at) =>
-      this.#visit(at % nodes, isCrowd ? random.between(1, 3) : random.between(5, 20)),
+      this.#visit(at % nodes, random.between(fewest, most)),
     );
     await ring.time.run(Promise.all(visits));
     const answer = await this.#errands.settled((node) => this.#answer(node));
@@ -115,17 +127,26 @@ class Bank {
   }
 
   async #visit(node: number, count: number): Promise<void> {
+    const isCrowd = this.#trouble === 'crowd';
     for (let left = count; left > 0; left -= 1) {
-      await this.#errands.sleep(this.#random.below(this.#trouble === 'crowd' ? 4 : 60));
+      await this.#errands.sleep(this.#random.below(pressing.has(this.#trouble) ? 4 : 60));
       await this.#errands.untilUp(node);
-      if (this.#random.chance(this.#trouble === 'crowd' ? 0.9 : 0.6)) await this.#move(node);
+      if (isCrowd && this.#random.chance(0.6)) await this.#prolong(node);
+      else if (this.#random.chance(isCrowd ? 0.9 : 0.6)) await this.#move(node);
       else await this.#look(node);
     }
   }
 
+  /** A write that takes a place in the throttle: deposits of one account share theirs. */
+  async #prolong(node: number): Promise<void> {
+    const [account = ''] = this.#accounts;
+    const [reply] = await this.#errands.ask(node, [['expire', account, `${lifeSeconds}`]]);
+    if (typeof reply !== 'number') this.#failures.push(`T3: EXPIRE ${account}: ${reply}`);
+  }
+
   async #move(node: number): Promise<void> {
     const id = `t${this.#transfers.size + 1}`;
-    const isDeposit = this.#random.chance(this.#trouble === 'crowd' ? 0.8 : 0.1);
+    const isDeposit = this.#random.chance(pressing.has(this.#trouble) ? 0.5 : 0.1);
     const between = isDeposit
       ? this.#accounts.slice(0, 1)
       : this.#random.shuffled(this.#accounts).slice(0, 2);
@@ -169,13 +190,15 @@ class Bank {
     const random = this.#random;
     const { ring } = errands;
     // One at a time.
-    if (!ring.isWhole || ring.machines.some(({ paused }) => paused)) return;
+    const isStruck = ring.machines.some(({ paused, state }) => paused || state === 'stopping');
+    if (!ring.isWhole || isStruck) return;
     const victim = random.chance(0.7) ? node : random.below(nodes);
     const forMs = random.between(10, 3000);
     this.#struck.add(victim);
     const strikes: { readonly [trouble in Trouble]: () => void } = {
       none: () => undefined,
       crowd: () => undefined,
+      'slow disks': () => undefined,
       crash: () => errands.crash(victim, forMs),
       dark: () => {
         for (let one = 0; one < nodes; one += 1) errands.crash(one, random.below(100));

@@ -65,7 +65,6 @@ export const unitMutants: readonly Mutant[] = [
     name: 'U5',
     why: 'a key is lent while its first owner stores a write: the borrower replaces that',
     only: 'transfers',
-    runs: 4000,
     edits: [
       {
         file: 'lib/units/unit-service.ts',
