@@ -48,10 +48,16 @@ export class ForgottenActors {
     return this.#records.size > 0 && this.#records.has(memoryHash);
   }
 
+  /** What a peer holds of a key, without the actors that it has not forgotten yet. */
   takeOut({ memoryHash, storageKey }: Place, incoming: Record): Record {
     if (this.#records.size === 0) return incoming;
     const known = this.#records.get(memoryHash);
     if (known === undefined || known.untilMs <= this.#clock.monotonicMs()) return incoming;
     return known.storageKey.equals(storageKey) ? withoutPast(incoming, known.past) : incoming;
+  }
+
+  /** The same for what a client has seen of a key before the actors were forgotten. */
+  takeOutOfContext(place: Place, vv: VersionVector): VersionVector {
+    return this.takeOut(place, { vv, siblings: [] }).vv;
   }
 }

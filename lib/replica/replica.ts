@@ -80,7 +80,7 @@ export class Replica {
   readonly issuers: Issuers;
   readonly peerStamps: PeerStamps;
   readonly crowded: CrowdedRecords;
-  readonly #forgotten: ForgottenActors;
+  readonly forgotten: ForgottenActors;
   readonly plainReader: PlainReader;
   readonly elements: ElementWatch;
   readonly readAhead: ReadAhead;
@@ -96,7 +96,7 @@ export class Replica {
     this.background = options.background;
     this.actors = new ActorRule(system.random);
     this.crowded = new CrowdedRecords(system.clock);
-    this.#forgotten = new ForgottenActors(system.clock);
+    this.forgotten = new ForgottenActors(system.clock);
     this.#follower = follower;
     this.rows = new Rows(store, options);
     this.issuers = { actors: this.actors, clock };
@@ -132,11 +132,11 @@ export class Replica {
     this.#changes = new RowChanges(ports, this.elements);
     this.upkeep = new Upkeep(this.rows, this.#changes, {
       system,
-      forgotten: this.#forgotten,
+      forgotten: this.forgotten,
       flushed,
     });
     const { peerStamps } = this;
-    const draftsPorts = { system, peerStamps, forgotten: this.#forgotten, flushed };
+    const draftsPorts = { system, peerStamps, forgotten: this.forgotten, flushed };
     this.drafts = new Drafts(this.rows, this.#changes, this.elements, draftsPorts);
   }
 
@@ -301,7 +301,7 @@ export class Replica {
    * of record or the held row is not in memory; then use `absorb`.
    */
   applySuccessor(place: Place, record: Buffer): Pending | undefined {
-    const found = this.#forgotten.has(place) ? undefined : this.rows.atHand(place);
+    const found = this.forgotten.has(place) ? undefined : this.rows.atHand(place);
     if (found === undefined) return undefined;
     const held = nonEmpty(found);
     const stamp = successorStamp(record, held, held === undefined ? 0 : recordStart(held));
@@ -320,7 +320,7 @@ export class Replica {
     if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
     const current = this.#changes.current(place, row);
     const shown = withoutFlushed(incoming, this.flushed.of(place.db));
-    const brought = this.#forgotten.takeOut(place, shown);
+    const brought = this.forgotten.takeOut(place, shown);
     const merged = mergeInto(current, brought);
     const result = answerTo(brought, merged ?? current.record);
     if (merged !== undefined) {
@@ -329,14 +329,6 @@ export class Replica {
     }
     if (corrupt === undefined) return { pending, result };
     return { pending: this.#changes.write(this.rows, place, undefined, undefined), result };
-  }
-
-  /**
-   * What a peer holds of a key, for a decision on it: without the actors that this node has
-   * forgotten and the peer has not yet.
-   */
-  withoutForgotten(place: Place, record: Record): Record {
-    return this.#forgotten.takeOut(place, record);
   }
 
   /** Hides everything written to these databases so far; settles when that is committed. */

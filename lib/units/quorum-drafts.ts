@@ -76,7 +76,7 @@ export class QuorumDrafts {
         if (draft !== undefined && record !== undefined) {
           // A unit before this one, in the same turn, may have emptied the database.
           const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
-          const left = withoutFlushed(replica.withoutForgotten(place, record), stamp);
+          const left = withoutFlushed(replica.forgotten.takeOut(place, record), stamp);
           const whole = merge(draft.record, left);
           draft.learn(whole, showsSame(whole, record));
         }

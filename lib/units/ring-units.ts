@@ -6,7 +6,7 @@
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
-import type { Stamp } from '../causal/record.ts';
+import type { Stamp, VersionVector } from '../causal/record.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import { newestOfRing } from '../coordinator/ring-flush.ts';
@@ -172,6 +172,7 @@ export class RingUnits implements Units {
       limits: settings().limits,
       goesOn: () => succession.goesOn(),
       areOwnersThere: this.#areOwnersThere,
+      withoutForgotten: this.#withoutForgotten,
       mayLoad: ({ slot }: Place) => ring.isOwner(slot),
       together: <A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> => {
         const answer = new Deferred<A>();
@@ -290,6 +291,9 @@ export class RingUnits implements Units {
 
   readonly #areOwnersThere = ({ slot }: Place): boolean =>
     !this.#parts.ring.ownersOf(slot).some((owner) => this.#parts.ring.isDown(owner));
+
+  readonly #withoutForgotten = (place: Place, context: VersionVector): VersionVector =>
+    this.#parts.replica.forgotten.takeOutOfContext(place, context);
 
   #owns(places: readonly Place[]): boolean {
     return places.every(({ slot }) => this.#parts.ring.isOwner(slot));

@@ -9,10 +9,11 @@ import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { Place } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
+import type { Ground } from './ground.ts';
 import type { KeyElements } from './key-elements.ts';
 import { Steps } from './steps.ts';
 import { type Crates, NotHere, notHere, type Taken, type Unit } from './unit.ts';
-import { type Ground, UnitView } from './unit-view.ts';
+import { UnitView } from './unit-view.ts';
 
 /** Where a unit runs: on the data of one node alone, or over a ring. */
 export interface UnitGround extends Ground {

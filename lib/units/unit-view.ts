@@ -29,8 +29,8 @@ import type {
   UpdateResult,
   WriteOptions,
 } from '../coordinator/common/coordinator.ts';
-import { decidePut, decideUpdate, type UpdateLimits } from '../coordinator/common/update-core.ts';
-import { type Locator, type Place, placeOfCrate } from '../records/place.ts';
+import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
+import { type Place, placeOfCrate } from '../records/place.ts';
 import { type Draft, emptyDraft, type OpenDraft } from '../replica/draft.ts';
 import type { Decision } from '../replica/replica.ts';
 import {
@@ -41,25 +41,10 @@ import {
 } from '../storage/element-keys.ts';
 import type { Update, Visible } from '../updates/update.ts';
 import { DatabaseView } from './database-view.ts';
+import type { Ground } from './ground.ts';
 import { KeyElements, type UnitChanges } from './key-elements.ts';
 import { PatchedValues, patchOf } from './patched-values.ts';
 import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
-
-/** The stored data below a view. */
-export interface Ground {
-  readonly outside: Coordinator;
-  readonly locator: Locator;
-  readonly limits: UpdateLimits;
-  readonly nowMs: number;
-  /** A key as far as this node knows it: for void runs, which only learn what they need. */
-  readonly guess?: OpenDraft | undefined;
-  /** For a flush of these databases, which counts from the commit on and hides what was `read`. */
-  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
-  /** Called with each step and each change of a unit, because many may take long. */
-  readonly goesOn?: (() => void) | undefined;
-  /** Whether all owners of a key can be reached; left out: there is no other. */
-  readonly areOwnersThere?: ((place: Place) => boolean) | undefined;
-}
 
 /** Keys that a void run may ask for, or as many as it is known to need. */
 const guessesMin = 10_000;
@@ -227,7 +212,8 @@ export class UnitView implements Coordinator, UnitChanges {
     const { limits } = this.#ground;
     const patch = patchOf(update, draft, limits);
     if (patch === undefined) {
-      const result = this.#follow(draft, decideUpdate(draft, update, limits, options?.context));
+      const context = options?.context && this.#contextOf(draft, options.context);
+      const result = this.#follow(draft, decideUpdate(draft, update, limits, context));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
       return { ...result, before: { ...before, bytes: copied(before.bytes) } };
@@ -240,10 +226,15 @@ export class UnitView implements Coordinator, UnitChanges {
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
     const draft = this.#open(db, key);
-    const decision = decidePut(draft, request, this.#ground.limits.siblingLimit);
+    const context = this.#contextOf(draft, request.context);
+    const decision = decidePut(draft, { ...request, context }, this.#ground.limits.siblingLimit);
     // W nodes must hold what the client has seen, even if this changes nothing.
     const isKept = decision.record === undefined && draft.vv.length > 0;
     return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
+  }
+
+  #contextOf({ place }: Draft, seen: VersionVector): VersionVector {
+    return this.#ground.withoutForgotten?.(place, seen) ?? seen;
   }
 
   exclusive<T>(

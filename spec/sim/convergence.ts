@@ -41,7 +41,9 @@ export async function awaitEqual({ ring, ledger, layouts, complain }: Referee): 
     await ring.time.advance(lookMs);
     key = differing();
   }
-  if (key !== undefined) complain('I4', `the owners of ${key} differ ${equalWithinMs} ms later`);
+  if (key === undefined) return;
+  const texts = heldBy({ ring, ledger, layouts }, key).map(textOf).join(' / ');
+  complain('I4', `the owners of ${key} differ ${equalWithinMs} ms later: ${texts}`);
 }
 
 /** With all N owners, through each of them. */

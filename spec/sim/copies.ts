@@ -53,8 +53,10 @@ export class Copies {
 
   /** Nodes that have deleted all that this context has seen. */
   aware(key: string, context: VersionVector): number[] {
-    // What a flush has hidden need not be remembered.
-    const needed = context.filter(({ stamp }) => stamp > this.#ledger.flushedUpTo);
+    const { flushedUpTo } = this.#ledger;
+    const { forgotten } = this.#ledger.historyOf(key);
+    // What a flush has hidden, or all owners have agreed to forget, need not be remembered.
+    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !covered(forgotten, dot));
     return nodesOf(this.#seen(key), (seen) => hasDeleted(seen, needed));
   }
 

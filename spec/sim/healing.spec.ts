@@ -250,6 +250,35 @@ describe('a ring that nobody reads', () => {
     expect(await ring.run(0, 'GET', 'cart')).to.equal('bread');
   });
 
+  const withContext: { readonly [how: string]: (old: string) => readonly string[][] } = {
+    'DYN.PUT': (old) => [['DYN.PUT', 'cart', old, 'bread']],
+    'DYN.DEL': (old) => [['DYN.DEL', 'cart', old]],
+    'a tracked SET': () => [['SET', 'cart', 'bread']],
+    'DYN.PUT in a transaction': (old) => [['MULTI'], ['DYN.PUT', 'cart', old, 'bread'], ['EXEC']],
+    'a tracked SET in a transaction': () => [['MULTI'], ['SET', 'cart', 'bread'], ['EXEC']],
+  };
+  for (const [how, requestsWith] of Object.entries(withContext)) {
+    it(`takes them out of the older context of ${how}, so that owners stay equal`, async () => {
+      const ring = await new SimRing(5, { nodes: 3, directives: { partitions: '8' } }).found();
+      const session = ring.session(0);
+      const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+      const contextAt = async (node: number): Promise<string> =>
+        String(((await ring.run(node, 'DYN.GET', 'cart', 'LOCAL')) as unknown[])[0]);
+      for (let left = 12; left > 0; left -= 1) await ask('DYN.PUT', 'cart', '', `${left}`);
+      await ask('SET', 'cart', 'milk');
+      await ask('DYN.CONTEXT', 'TRACK', 'ON');
+      await ask('GET', 'cart');
+      const old = await contextAt(0);
+      await ring.time.advance(130_000);
+      expect((await contextAt(0)).length).to.be.below(old.length / 2);
+      for (const words of requestsWith(old)) await ask(...words);
+      await ring.time.advance(100);
+      expect(await ring.run(1, 'GET', 'cart')).to.equal(how === 'DYN.DEL' ? null : 'bread');
+      const contexts = [await contextAt(0), await contextAt(1), await contextAt(2)];
+      expect(new Set(contexts).size).to.equal(1);
+    });
+  }
+
   it('forgets them while clients go on writing the key through every node', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     const actors = async (): Promise<number> => {

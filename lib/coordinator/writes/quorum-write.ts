@@ -263,7 +263,7 @@ export class QuorumWrite implements WaitLimit {
    */
   #decideOnKnown(current: Current, known: Known): Decision<UpdateResult> {
     const { replica } = this.#tools.parts;
-    const all = mergedWith(current, replica.withoutForgotten(this.#place, known.record));
+    const all = mergedWith(current, replica.forgotten.takeOut(this.#place, known.record));
     const decision = this.#answered(all);
     if (decision.record !== undefined) return decision;
     this.#untouched = all.record.siblings;
@@ -366,7 +366,7 @@ export function coverUnseen(
   tools.parts.counts.secondRounds += 1;
   const apart = ticksIn(tools.parts.expiries.spreadMs());
   const decide = (current: Current) => {
-    const held = unseen.map((record) => tools.parts.replica.withoutForgotten(place, record));
+    const held = unseen.map((record) => tools.parts.replica.forgotten.takeOut(place, record));
     return decideCovering(current, sibling, held, apart);
   };
   const plan = { w, valueBytes, decide, sendsAlways: true, elsewhere: unseen };

@@ -119,12 +119,15 @@ export class WriteCoordinator {
     const valueBytes = 'bytes' in update ? update.bytes.length : 0;
     const isBlind = context === undefined && readsNothing(update);
     if (context === undefined && !isBlind) this.#refuseUnlessOwner(place);
-    const { settings } = this.#tools.parts;
+    const { replica, settings } = this.#tools.parts;
     return this.#write(place, {
       w,
       valueBytes,
       sinceMs,
-      decide: (current) => decideUpdate(current, update, settings().limits, context),
+      decide: (current) => {
+        const seen = context && replica.forgotten.takeOutOfContext(place, context);
+        return decideUpdate(current, update, settings().limits, seen);
+      },
       ...(isBlind && { isPlain: true }),
       ...(context === undefined && !isBlind && { r }),
     });
@@ -132,12 +135,15 @@ export class WriteCoordinator {
 
   /** Answers the client's context and the write itself. */
   put(place: Place, request: PutRequest, { w, sinceMs }: Omit<Needs, 'r'>): Later<VersionVector> {
-    const { settings } = this.#tools.parts;
+    const { replica, settings } = this.#tools.parts;
     const written = this.#write(place, {
       w,
       sinceMs,
       valueBytes: request.value?.length ?? 0,
-      decide: (current) => decidePut(current, request, settings().limits.siblingLimit),
+      decide: (current) => {
+        const context = replica.forgotten.takeOutOfContext(place, request.context);
+        return decidePut(current, { ...request, context }, settings().limits.siblingLimit);
+      },
       sendsAlways: true,
     });
     return written.then(({ vv }) => vv);

@@ -1,0 +1,24 @@
+/** What lies below the view of a unit of work: the data of one node alone, or those of a ring. */
+import type { Stamp, VersionVector } from '../causal/record.ts';
+import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import type { Locator, Place } from '../records/place.ts';
+import type { Draft, OpenDraft } from '../replica/draft.ts';
+import type { Unit } from './unit.ts';
+
+export interface Ground {
+  readonly outside: Coordinator;
+  readonly locator: Locator;
+  readonly limits: UpdateLimits;
+  readonly nowMs: number;
+  /** A key as far as this node knows it: for void runs, which only learn what they need. */
+  readonly guess?: OpenDraft | undefined;
+  /** For a flush of these databases, which counts from the commit on and hides what was `read`. */
+  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
+  /** Called with each step and each change of a unit, because many may take long. */
+  readonly goesOn?: (() => void) | undefined;
+  /** Whether all owners of a key can be reached; left out: there is no other. */
+  readonly areOwnersThere?: ((place: Place) => boolean) | undefined;
+  /** The context of a client without the actors that the owners of the key have forgotten. */
+  readonly withoutForgotten?: ((place: Place, seen: VersionVector) => VersionVector) | undefined;
+}
