@@ -39,12 +39,12 @@ const noticedMs = 5000;
 
 export const noChaos: Chaos = { lose: 0, loseAnswer: 0, repeat: 0, delay: 0, delayMaxMs: 0 };
 
-const atMostOnce: ReadonlySet<number> = new Set([
-  membershipKinds.ping,
+const forwards: ReadonlySet<number> = new Set([
   peerKinds.forward,
   peerKinds.forwardAll,
   peerKinds.delegate,
 ]);
+const atMostOnce: ReadonlySet<number> = new Set([membershipKinds.ping, ...forwards]);
 
 export class ChaosTransport implements Transport {
   readonly #inner: Transport;
@@ -159,7 +159,10 @@ export class ChaosTransport implements Transport {
     const answer = new Deferred<Buffer>();
     if (random.chance(chaos.lose)) this.#expire(answer, timeoutMs);
     else if (random.chance(chaos.loseAnswer)) {
-      this.#inner.call(peer, kind, body, timeoutMs);
+      const lost = this.#inner.call(peer, kind, body, timeoutMs);
+      const breaks = (): void => answer.fail(new PeerError('lost'));
+      // As by a connection that breaks: there is time left to ask again.
+      if (forwards.has(kind) && random.chance(0.5)) lost.listen(breaks, breaks);
       this.#expire(answer, timeoutMs);
     } else if (random.chance(chaos.delay)) {
       this.#expire(answer, timeoutMs);

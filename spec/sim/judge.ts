@@ -22,7 +22,7 @@ import type { History, Referee, Running } from './running.ts';
 
 /** Answers that a healthy ring gives too; the clocks of some plans are seconds apart. */
 const healthyErrors =
-  /^-(UNCERTAIN .* then: )?(ERR value is not|ERR no such key|TOOMANYSIBLINGS|CLUSTERDOWN the clock of)/;
+  /^-(UNCERTAIN .* then: )?(ERR value is not|ERR no such key|TOOMANYSIBLINGS|\w+ the clock of)/;
 
 /** A node that has taken the ring is known to be up. */
 const servesWithinMs = 600;

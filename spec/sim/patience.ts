@@ -5,6 +5,7 @@
  *
  *   absent   a node is down while keys are deleted
  *   apart    two nodes cannot reach each other, and everybody else can: hints wait
+ *   stranded as apart, and one of the two misses the first writes: hints of values wait
  *   late     requests arrive again long after they were sent
  *   back     a node gets back its disk of before they were deleted
  *   early    the clock of a node runs an hour ahead for a while, and keys expire in minutes
@@ -15,7 +16,16 @@ import type { Action, Plan } from './plan.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
 import type { Operation, OperationKind } from './workload.ts';
 
-const troubles = ['absent', 'absent', 'apart', 'apart', 'late', 'back', 'early', 'calm'] as const;
+const troubles = [
+  'absent',
+  'absent',
+  'apart',
+  'stranded',
+  'late',
+  'back',
+  'early',
+  'calm',
+] as const;
 const quorums = [
   [3, 2, 2],
   [3, 2, 2],
@@ -80,8 +90,12 @@ function drawTrouble(
     const fault = { kind: 'clock', nodes: [first], byMs: 3_600_000 } as const;
     return [{ atMs: deletedAtMs + 10_000, forMs, fault }];
   }
-  if (trouble !== 'apart') return [];
-  return [{ atMs, forMs, fault: { kind: 'cut', nodes: [first], others: [second], oneWay: false } }];
+  const cut = { kind: 'cut', nodes: [first], others: [second], oneWay: false } as const;
+  if (trouble !== 'stranded') return trouble === 'apart' ? [{ atMs, forMs, fault: cut }] : [];
+  return [
+    { atMs: 0, forMs, fault: cut },
+    { atMs: 0, forMs: atMs, fault: { kind: 'stop', nodes: [second] } },
+  ];
 }
 
 interface Course {
