@@ -29,6 +29,8 @@ export interface DraftsPorts {
   readonly peerStamps: PeerStamps;
   readonly forgotten: ForgottenActors;
   flushed(): FlushStamps;
+  /** See `Flushes.committed`. */
+  flushesCommitted(): Later<void>;
 }
 
 /** Collections that are read at a time: thousands would stop this node for seconds. */
@@ -210,11 +212,17 @@ export class Drafts {
       const changed = read.filter(({ isChanged }) => isChanged);
       const store = (): Later<void> => this.commit(changed);
       const done =
-        changed.length > 0 ? this.#elements.absorbing(from, store) : this.committed(read);
+        changed.length > 0 ? this.#elements.absorbing(from, store) : this.#unchanged(read);
       decided();
       return { done };
     });
     return after(stored, ({ done }) => done);
+  }
+
+  /** Settles once that is committed which has made incoming records needless: rows, or a flush. */
+  #unchanged(read: readonly Draft[]): Later<void> {
+    const [rows, flushes] = [this.committed(read), this.#ports.flushesCommitted()];
+    return flushes === undefined ? rows : Promise.all([rows, flushes]).then(nothing);
   }
 
   /** Settles once what was written to the elements of a key before is committed. */

@@ -47,6 +47,11 @@ export class Flushes {
     return this.#inForce;
   }
 
+  /** A write that a flush hides is acknowledged behind this: a crash could take the flush back. */
+  committed(): Later<void> {
+    return this.#underWay;
+  }
+
   /**
    * Hides everything in these databases up to the stamp `given`, or up to now; settles when that is
    * committed. All later writes of this node get higher stamps.

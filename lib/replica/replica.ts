@@ -136,7 +136,14 @@ export class Replica {
       flushed,
     });
     const { peerStamps } = this;
-    const draftsPorts = { system, peerStamps, forgotten: this.forgotten, flushed };
+    const flushesCommitted = (): Later<void> => this.#flushes.committed();
+    const draftsPorts = {
+      system,
+      peerStamps,
+      forgotten: this.forgotten,
+      flushed,
+      flushesCommitted,
+    };
     this.drafts = new Drafts(this.rows, this.#changes, this.elements, draftsPorts);
   }
 
@@ -289,9 +296,10 @@ export class Replica {
   absorb(place: Place, incoming: Record): Later<Record> {
     this.peerStamps.observe(incoming.vv);
     return borrowing(incoming, (take) =>
-      this.rows.change(place, 'overwrite', (row, pending, corrupt) =>
-        this.#merge(place, { row, pending, corrupt }, take()),
-      ),
+      this.rows.change(place, 'overwrite', (row, pending, corrupt) => {
+        const step = this.#merge(place, { row, pending, corrupt }, take());
+        return after(this.#flushes.committed(), () => step);
+      }),
     );
   }
 

@@ -21,6 +21,24 @@ function valueAt(actor: number, stamp: Stamp) {
 }
 
 describe('flushes', () => {
+  for (const sender of ['a coordinator', 'a unit of work']) {
+    it(`outlast a crash once a write of ${sender} is acknowledged that they hide`, async () => {
+      const rig = await ReplicaRig.started(1);
+      const { replica } = rig;
+      const stamp = stampOf(rig.time.wallMs);
+      const [place, record] = [placeOf('k'), put(emptyRecord, [], valueAt(1, stamp - 1))];
+      await rig.run(rig.store.sync());
+      rig.disk.slowness = 1000;
+      replica.hearFlush(0, stamp);
+      if (sender === 'a coordinator') await rig.run(replica.absorb(place, record));
+      else await rig.run(replica.drafts.absorb([{ place, record }], () => undefined, 'n2'));
+      rig.disk.slowness = 1;
+      await rig.crash('process');
+      expect(rig.replica.flushed.of(0)).to.equal(stamp);
+      await rig.end();
+    });
+  }
+
   it('only rise, whatever the order in which a node hears of them', async () => {
     const heard = fc.array(fc.record({ db: fc.nat(2), ahead: fc.nat(2000) }), { maxLength: 12 });
     await fc.assert(
