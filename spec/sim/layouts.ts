@@ -34,6 +34,9 @@ export interface LayoutsOptions {
   isRead(layout: Layout): void;
 }
 
+/** A node goes by a table only once that is synced; a disk without faults takes at most so long. */
+const syncedWithinMs = 10;
+
 export class Layouts {
   readonly #ring: SimRing;
   readonly #options: LayoutsOptions;
@@ -43,6 +46,8 @@ export class Layouts {
   readonly #ids = new WeakMap<Buffer, string>();
   /** By host: a node goes by no layout before this one once it begins to write so. */
   readonly #oldest = new Map<string, number>();
+  /** By host and version: when the disk was first handed a table with it. */
+  readonly #handedAtMs = new Map<string, number>();
   #settled: Layout | undefined;
   /** The newest that anybody has read from. */
   #read = 0;
@@ -66,7 +71,11 @@ export class Layouts {
       const { layouts, reading } = tableIn(row);
       const isNew = !this.#adopted.has(layouts.at(-1)?.version ?? 0);
       if (isNew && layouts.length > 2) this.#options.mark('a change was given up');
-      for (const layout of layouts) this.#adopt(host, layout);
+      for (const layout of layouts) {
+        this.#adopt(host, layout);
+        const at = `${host} ${layout.version}`;
+        if (!this.#handedAtMs.has(at)) this.#handedAtMs.set(at, this.#ring.time.nowMs);
+      }
       this.#oldest.set(host, layouts[0]?.version ?? 0);
       const layout = layouts.find(({ version }) => version === reading);
       if (layout === undefined || reading <= this.#read) continue;
@@ -101,7 +110,11 @@ export class Layouts {
         const { host } = this.#ring.at(node);
         const oldest = this.#oldest.get(host) ?? 0;
         const layouts = this.tableOf(node)?.layouts ?? [];
-        return [host, layouts.filter(({ version }) => version >= oldest)];
+        const isInForce = ({ version }: Layout): boolean => {
+          const handedAtMs = this.#handedAtMs.get(`${host} ${version}`) ?? 0;
+          return version >= oldest && this.#ring.time.nowMs > handedAtMs + syncedWithinMs;
+        };
+        return [host, layouts.filter(isInForce)];
       }),
     );
   }

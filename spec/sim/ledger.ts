@@ -98,6 +98,8 @@ export class Ledger {
    * have issued since, and they may give up all that came with it, to fill themselves anew.
    */
   readonly restored = new Set<string>();
+  /** Hosts of which a copy has run: members that have heard that take them for old backups. */
+  readonly copied = new Set<string>();
   /** The highest flush stamp that any disk has been handed. */
   flushedUpTo: Stamp = 0;
 

@@ -62,6 +62,7 @@ export class Outsiders {
     ledger.watch({ host: copy.host, disk: copy.disk }, () => {});
     this.#clients.cloned.add(node);
     this.#clients.robbed(node);
+    ledger.copied.add(ring.at(node).host);
     const timers = ring.time.timers();
     timers.after(afterMs, () => {
       if (!ring.outsiders.has(copy)) return;

@@ -69,7 +69,7 @@ export async function simulate(plan: Plan): Promise<Outcome> {
       const newest = isPrompt ? undefined : layouts.newest;
       const owners = newest ? layouts.ownersIn(newest, key) : layouts.ownersOf(key);
       const isOwner = newest ? owners.includes(node) : layouts.isOwner(node, key);
-      if (isOwner) return forgetting.reap(host, key, record);
+      if (isOwner) return forgetting.reap(host, key, record) || ledger.copied.has(host);
       mark('dropped by an old owner');
       // Else the owners have said so when the next layout had not been decided yet.
       return (
