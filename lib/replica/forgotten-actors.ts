@@ -48,7 +48,7 @@ export class ForgottenActors {
     return this.#records.size > 0 && this.#records.has(memoryHash);
   }
 
-  /** What a peer holds of a key, without the actors that it has not forgotten yet. */
+  /** What a peer holds of a key, without the actors that this node has forgotten. */
   takeOut({ memoryHash, storageKey }: Place, incoming: Record): Record {
     if (this.#records.size === 0) return incoming;
     const known = this.#records.get(memoryHash);

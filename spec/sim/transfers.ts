@@ -43,7 +43,7 @@ const lifeSeconds = 86_400;
 const accounts = ['ann', 'bob', 'eve', 'joe'];
 /** A node that is silent for 800 ms is called down. */
 const pauseMsMax = 600;
-/** A borrower's read overtakes the commit of a disk that is so many times slower. */
+/** A slow disk takes up to so many times as long. */
 const slownessMax = 20;
 /** From its request until the last owner has stored it, a unit takes about so long. */
 const unitMs = 12;
