@@ -182,6 +182,8 @@ export class Operators {
     if (!this.#leaving.delete(node)) return;
     ring.trace.add('people', `n${node + 1} has left`);
     mark('a member left');
+    const canSaySo = ring.at(node).isUp && !this.#clients.cloned.has(node);
+    if (!canSaySo) this.#removals.removeLeaver(node);
     ring.leave(node);
     this.#hands.stop(node, () => {});
   }

@@ -12,7 +12,7 @@ export interface Hands {
 export interface Status {
   readonly version: number;
   readonly transition: number;
-  readonly members: readonly { readonly name: string; readonly state: string }[];
+  readonly members: readonly Readonly<Record<'id' | 'name' | 'state', string>>[];
 }
 
 /** Written by nobody: the judges know no operation of this number. */

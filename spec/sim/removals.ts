@@ -81,6 +81,26 @@ export class Removals {
     };
   }
 
+  /** A node that was taken away before it had said that it left is removed once it shows as down. */
+  removeLeaver(node: number): void {
+    const { ring, layouts, mark } = this.#referee;
+    const wanted = layouts.idOf(node) ?? '';
+    const look = (): void => {
+      for (const at of ring.present) {
+        askRing(this.#referee, at, ['STATUS'], (reply) => {
+          if (isError(reply)) return;
+          const { members } = reply as Status;
+          if (!members.some(({ id, state }) => id === wanted && state === 'down')) return;
+          askRing(this.#referee, at, ['REMOVE', wanted], (said) => {
+            if (!isError(said)) mark('a dead leaver was removed');
+          });
+        });
+      }
+      if (!layouts.newest?.removed.includes(wanted)) ring.time.timers().after(agreedMs / 4, look);
+    };
+    ring.time.timers().after(lookMs, look);
+  }
+
   /** A change has begun that needs it, and is not over. */
   #isAmidChange(node: number): boolean {
     const { layouts } = this.#referee;
