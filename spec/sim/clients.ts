@@ -262,7 +262,7 @@ export class Clients implements Issued, History {
       hinted: copies.hintHolders(key),
       robbed: new Set(this.cloned),
       // A node that is alone waits for its disk, however long that takes.
-      hindered: ring.at(node).paused || (layouts.leastN === 1 && ring.at(node).disk.slowness > 1),
+      hindered: ring.at(node).paused || (layouts.leastN === 1 && ring.at(node).disk.isSlow),
     };
     this.#running.set(id, running);
     this.#onEnd.set(id, onEnd);

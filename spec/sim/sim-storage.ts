@@ -52,6 +52,7 @@ export class SimStorage implements Engine {
   /** Damaged rows. */
   readonly #flipped = new WeakSet<Buffer>();
   #created = false;
+  #slowCalls = 0;
   /** Raised by a crash: whatever began before is never answered. */
   #life = 0;
   #isOpen = false;
@@ -429,12 +430,20 @@ export class SimStorage implements Engine {
     if (life !== this.#life || !this.#isOpen) throw new StoreError('closed');
   }
 
+  /** It is slow, or still busy with a call from when it was. */
+  get isSlow(): boolean {
+    return this.slowness > 1 || this.#slowCalls > 0;
+  }
+
   /** Settles after a random while, or never if the process dies meanwhile. */
   #wait(): Promise<void> {
     const life = this.#life;
     const delayMs = this.#random.below(this.#delayMaxMs * 1000 + 1) / 1000;
+    const slow = this.slowness > 1 ? 1 : 0;
+    this.#slowCalls += slow;
     return new Promise((settle) => {
       this.#timers.after(delayMs * this.slowness, () => {
+        this.#slowCalls -= slow;
         if (life === this.#life) settle();
       });
     });

@@ -63,7 +63,8 @@ export async function simulate(plan: Plan): Promise<Outcome> {
       const node = ring.machines.findIndex((machine) => machine.host === host);
       // What a copy of a machine drops is only its own.
       if (node < 0) return true;
-      if (ledger.restored.has(host)) return true;
+      // A disk that went back is emptied and filled anew, if there are others to fill it.
+      if (ledger.restored.has(host) && layouts.leastN > 1) return true;
       const isSpare = (owners: readonly number[]): boolean =>
         !owners.includes(node) && (clients.anyRobbed || copies.areOn(owners, key, record));
       const newest = isPrompt ? undefined : layouts.newest;
