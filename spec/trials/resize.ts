@@ -3,6 +3,7 @@
  * of what the machine can do: twenty that check every answer, and as many that only look at the
  * time. Nobody may notice but by a little more of that.
  */
+import { median } from '../../bench/table.ts';
 import { OpenLoad } from '../support/open-load.ts';
 import { infoOf, type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { contentOf, errorsOf, percentile, SteadyLoad } from '../support/steady-load.ts';
@@ -164,10 +165,6 @@ function windowsOf({ fromMs, toMs }: Stretch): Stretch[] {
   return Array.from({ length: count }, (_, at) => {
     return { fromMs: fromMs + at * eachMs, toMs: fromMs + (at + 1) * eachMs };
   });
-}
-
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
 /**

@@ -20,7 +20,9 @@ import { catalogue } from './faults/catalogue.ts';
 import { runFaults, type SuiteOptions } from './faults/suite.ts';
 import { grow } from './grow.ts';
 import { heal } from './heal.ts';
+import { jobTrials } from './jobs.ts';
 import { Lab, lacksOf } from './lab.ts';
+import { leaderboardTrials } from './leaderboard.ts';
 import { levelTrials } from './level.ts';
 import { months } from './months.ts';
 import { partition } from './partition.ts';
@@ -33,7 +35,7 @@ import { zones } from './zones.ts';
 
 const trials: readonly Trial[] = [
   ...[grow, resize, replace, refill, heal, zones, partition, twoOperators, clusterClients],
-  ...[months, ...levelTrials, ...asOneRedisTrials],
+  ...[months, ...levelTrials, ...jobTrials, ...leaderboardTrials, ...asOneRedisTrials],
 ];
 /** Names of trials that others have taken in. */
 const aliases: Readonly<Record<string, string>> = {

@@ -1,0 +1,167 @@
+/**
+ * Job queues with a producer and a worker at each node. While all nodes are up each job runs once,
+ * by priority, and a delayed one not before its time. When nodes are killed none is lost, and those
+ * that ran twice are named.
+ */
+import { type RingProcess, until } from '../support/ring-process.ts';
+import { type Closable, type Job, type JobLibrary, jobLibraries } from './job-libraries.ts';
+import type { Lab } from './lab.ts';
+import { pick, type Report, sleep, type Trial, times } from './trial.ts';
+
+const jobs: readonly Job[] = Array.from({ length: 10_000 }, (_, index) => ({
+  name: `j${index}`,
+  priority: 1 + (index % 7),
+  delayMs: index % 10 === 0 ? 2000 : 0,
+}));
+const jobByName = new Map(jobs.map((job) => [job.name, job]));
+const addsTogether = 12;
+const addAgainMs = 100;
+const addTriesMax = 100;
+const busyWorker = 5;
+const doneWithinMs = 300_000;
+/** A job that has stalled has run again by then. */
+const afterwardsMs = 12_000;
+const directives = ['--close-on-uncertain', 'yes'];
+
+/** One run of a job. */
+interface Run {
+  readonly name: string;
+  readonly worker: number;
+  readonly atMs: number;
+}
+
+/** The producers and workers of one library at a ring, and what they have done. */
+class Application {
+  readonly runs: Run[] = [];
+  /** The names of the jobs that have run. */
+  readonly done = new Set<string>();
+  /** By the names of the jobs. */
+  readonly dueAtMs = new Map<string, number>();
+  readonly #library: JobLibrary;
+  readonly #ring: RingProcess;
+  readonly #open: Closable[] = [];
+
+  constructor(library: JobLibrary, ring: RingProcess) {
+    this.#library = library;
+    this.#ring = ring;
+  }
+
+  /** Adds all jobs, and tries each up to so many times. */
+  async produce(tries: number): Promise<void> {
+    const producers = this.#ring.nodes.map((node) => this.#library.producer(node));
+    this.#open.push(...producers);
+    const add = (job: Job, left: number): Promise<unknown> =>
+      pick(producers)
+        .add(job)
+        .catch(async (error: unknown) => {
+          if (left === 1) throw error;
+          await sleep(addAgainMs);
+          return add(job, left - 1);
+        });
+    await times(jobs.length, addsTogether, async (index) => {
+      const job = jobs[index] as Job;
+      this.dueAtMs.set(job.name, Date.now() + job.delayMs);
+      await add(job, tries);
+    });
+  }
+
+  work(concurrency: number): void {
+    for (const [worker, node] of this.#ring.nodes.entries()) {
+      const run = (name: string): void => {
+        this.runs.push({ name, worker, atMs: Date.now() });
+        this.done.add(name);
+      };
+      this.#open.push(this.#library.worker(node, concurrency, run));
+    }
+  }
+
+  /** Settles when so many jobs have run, or when it is too late for that. */
+  async reach(count: number): Promise<void> {
+    const isSo = async (): Promise<boolean> => this.done.size >= count;
+    await until(`${count} jobs have run`, isSo, doneWithinMs, 0).catch(() => {});
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#open.map((one) => one.close()));
+  }
+
+  get lost(): readonly string[] {
+    return jobs.map(({ name }) => name).filter((name) => !this.done.has(name));
+  }
+
+  get repeated(): readonly string[] {
+    const waiting = new Set(this.done);
+    return this.runs.map(({ name }) => name).filter((name) => !waiting.delete(name));
+  }
+
+  get early(): readonly string[] {
+    const isEarly = ({ name, atMs }: Run): boolean => atMs < (this.dueAtMs.get(name) ?? 0);
+    return this.runs.filter(isEarly).map(({ name }) => name);
+  }
+
+  /** Jobs without a delay that a worker ran after one that is less urgent. */
+  get overtaken(): readonly string[] {
+    const reached = new Map<number, number>();
+    return this.runs.flatMap(({ name, worker }) => {
+      const { priority, delayMs } = jobByName.get(name) as Job;
+      if (delayMs > 0) return [];
+      if (priority < (reached.get(worker) ?? 0)) return [name];
+      reached.set(worker, priority);
+      return [];
+    });
+  }
+}
+
+async function whileAllAreUp(report: Report, application: Application): Promise<void> {
+  await application.produce(1);
+  application.work(1);
+  await application.reach(jobs.length);
+  await application.close();
+  report.none('no job runs twice', application.repeated);
+  report.none('each worker gets the jobs by their priority', application.overtaken);
+}
+
+async function overKills(
+  report: Report,
+  application: Application,
+  ring: RingProcess,
+): Promise<void> {
+  const killInTurn = async (): Promise<void> => {
+    for (const [index, node] of ring.nodes.entries()) {
+      await application.reach((jobs.length * (index + 1)) / (ring.nodes.length + 2));
+      await node.kill();
+      report.note(`${node.name} killed after ${application.done.size} jobs`);
+      await ring.restart(index);
+      await ring.allUp();
+    }
+  };
+  application.work(busyWorker);
+  await Promise.all([application.produce(addTriesMax), killInTurn()]);
+  await application.reach(jobs.length);
+  await sleep(afterwardsMs);
+  await application.close();
+  report.note(`ran twice: ${application.repeated.join(' ') || 'none'}`);
+}
+
+const settings = [
+  { name: '1', nodes: 1, summary: 'on one node', run: whileAllAreUp },
+  { name: '3', nodes: 3, summary: 'over three nodes', run: whileAllAreUp },
+  { name: 'kills', nodes: 3, summary: 'while each of three nodes is killed', run: overKills },
+];
+
+export function trialsOf(library: JobLibrary): readonly Trial[] {
+  return settings.map(({ name, nodes, summary, run }) => ({
+    name: `${library.name}-${name}`,
+    summary: `${jobs.length} jobs ${summary}`,
+
+    async run(report: Report, lab: Lab) {
+      const ring = await lab.start({ nodes, directives });
+      const application = new Application(library, ring);
+      await run(report, application, ring);
+      report.none('no job is lost', application.lost);
+      report.none('no job runs before its time', application.early);
+    },
+  }));
+}
+
+export const jobTrials: readonly Trial[] = jobLibraries.flatMap(trialsOf);

@@ -1,0 +1,115 @@
+/**
+ * A sorted set of a million members: what commands cost beside one of a thousand, and how soon it
+ * answers after a restart, or after its first owner was killed.
+ */
+import type { Redis } from 'ioredis';
+import { median } from '../../bench/table.ts';
+import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
+import type { Lab } from './lab.ts';
+import { type Report, sleep, type Trial, times } from './trial.ts';
+
+const sizes = { large: 1_000_000, small: 1000 } as const;
+type Board = keyof typeof sizes;
+
+const addsTogether = 1000;
+const rounds = 9;
+const callsEach = 1000;
+const costShareMax = 1.3;
+const scoreMsMax = 100;
+const readyMsMax = 5000;
+const takeOverMsMax = 1000;
+/** The other owners have read the key by then. */
+const readAheadMs = 20_000;
+
+const below = (count: number): number => Math.floor(Math.random() * count);
+const member = (board: Board): string => `player:${below(sizes[board])}`;
+const score = (): number => below(1e9);
+
+const commands: Readonly<Record<string, (client: Redis, board: Board) => Promise<unknown>>> = {
+  ZADD: (client, board) => client.zadd(board, score(), member(board)),
+  ZRANK: (client, board) => client.zrank(board, member(board)),
+  'ZRANGE of ten': (client, board) => {
+    const from = below(sizes[board] - 10);
+    return client.call('ZRANGE', board, from, from + 9);
+  },
+};
+
+async function fill({ client }: RingNode, board: Board): Promise<void> {
+  await times(sizes[board] / addsTogether, 2, async (index) => {
+    const pairs = Array.from({ length: addsTogether }, (_, at) => {
+      return [score(), `player:${index * addsTogether + at}`];
+    });
+    await client.call('ZADD', board, ...pairs.flat());
+  });
+}
+
+async function msOf(work: () => Promise<unknown>): Promise<number> {
+  const beganMs = performance.now();
+  await work();
+  return performance.now() - beganMs;
+}
+
+async function compareCosts(report: Report, { client }: RingNode): Promise<void> {
+  for (const [name, call] of Object.entries(commands)) {
+    const cost = (board: Board): Promise<number> =>
+      msOf(() => times(callsEach, 1, async () => void (await call(client, board))));
+    const shares: number[] = [];
+    while (shares.length < rounds) shares.push((await cost('large')) / (await cost('small')));
+    const share = median(shares);
+    const rule = `${name} costs at most ${costShareMax} times as much in the large one`;
+    report.check(share <= costShareMax, rule, share.toFixed(2));
+  }
+}
+
+/** The score and the rank of one member, which no restart may change. */
+async function standingAt({ client }: RingNode): Promise<string> {
+  return `${await client.zscore('large', 'player:7')} ${await client.zrank('large', 'player:7')}`;
+}
+
+async function restart(report: Report, ring: RingProcess): Promise<void> {
+  const node = ring.node(0);
+  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+    const before = await standingAt(node);
+    await node.kill(signal);
+    const startMs = await msOf(() => ring.restart(0));
+    const scoreMs = await msOf(() => node.client.zscore('large', member('large')));
+    const readyMs = startMs + scoreMs + (await msOf(() => node.client.zrank('large', 'player:7')));
+    report.note(`serves ${startMs.toFixed(0)} ms after a start that follows ${signal}`);
+    report.check(scoreMs <= scoreMsMax, 'a score comes at once', `${scoreMs.toFixed(0)} ms`);
+    const rule = `a rank comes within ${readyMsMax / 1000} s of the start`;
+    report.check(readyMs <= readyMsMax, rule, `${readyMs.toFixed(0)} ms`);
+    report.check((await standingAt(node)) === before, 'both are what they were');
+  }
+}
+
+async function killFirstOwner(report: Report, ring: RingProcess): Promise<void> {
+  await sleep(readAheadMs);
+  const [name] = await ring.node(0).ownersOf('large');
+  const first = ring.nodes.find((node) => node.name === name) as RingNode;
+  const other = ring.nodes.find((node) => node !== first) as RingNode;
+  const before = await standingAt(other);
+  await first.kill();
+  const isAsBefore = async (): Promise<boolean> => (await standingAt(other)) === before;
+  const tookMs = await msOf(() => until('the rank is what it was', isAsBefore));
+  const rule = `the next owner answers with the same rank within ${takeOverMsMax / 1000} s`;
+  report.check(tookMs <= takeOverMsMax, rule, `${tookMs.toFixed(0)} ms`);
+}
+
+const settings = [
+  { nodes: 1, summary: 'one node restarts', trouble: restart },
+  { nodes: 3, summary: 'its first owner is killed', trouble: killFirstOwner },
+];
+
+export const leaderboardTrials: readonly Trial[] = settings.map(({ nodes, summary, trouble }) => ({
+  name: `leaderboard-${nodes}`,
+  summary: `a sorted set of ${sizes.large} members; ${summary}`,
+
+  async run(report: Report, lab: Lab) {
+    const ring = await lab.start({ nodes });
+    const node = ring.node(0);
+    await fill(node, 'large');
+    await fill(node, 'small');
+    await compareCosts(report, node);
+    await trouble(report, ring);
+  },
+}));
