@@ -66,8 +66,12 @@ export class ElementsCopy {
 
   /** The names of those that have come, changed or gone; undefined: the copy is of no use. */
   changedIn(source: Elements): ReadonlySet<string> | undefined {
-    source.unwatch(this.#changed);
     const isUseless = source !== this.#source || this.#changed.size > changedMax;
     return isUseless ? undefined : this.#changed;
+  }
+
+  /** Notes no more changes. Call it only when the copy is not going to be taken over again. */
+  end(): void {
+    this.#source.unwatch(this.#changed);
   }
 }

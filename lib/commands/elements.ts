@@ -11,11 +11,13 @@ import { Bulk, type Reply } from '../protocol/reply.ts';
 import type { LookUp } from '../replica/look-up.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
 import type { KeyElements } from '../units/key-elements.ts';
+import type { Key } from '../units/unit.ts';
 import { argument, clampedInteger, firstKey, Options, scanCursor } from './arguments.ts';
 import type { Call, Command, Handler } from './command.ts';
 import { type Fill, fillNow, mayFill } from './filling.ts';
 import { noteWrite, notify, tellMiss } from './key-notes.ts';
 import { type KeyEvent, keyEvents } from './notifier.ts';
+import { mapPaced } from './pacing.ts';
 import { asUnit, onlyAsUnit, unitOf } from './together.ts';
 
 /** A command on the elements of its first key; `args` are as in any handler. */
@@ -147,14 +149,32 @@ export function checkCopied(elements: number, most: number = copiedMax): void {
   );
 }
 
+type Pairs = readonly (readonly [name: string, value: string])[];
+
+function checkStored({ ports }: Call, elements: Pairs): void {
+  const { length } = elements;
+  if (length <= copiedMax) return;
+  const bytes = elements.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  const fits = bytes <= cratedBytesMax && mayFill(ports, length);
+  checkCopied(length, fits ? cratedMax : copiedMax);
+}
+
+/** Puts elements in the place of none. */
+function putAll(call: Call, to: Key, target: KeyElements, elements: Pairs): void {
+  if (mayFill(call.ports, elements.length)) fillNow(unitOf(call), to, target, elements);
+  else for (const [name, value] of elements) target.set(name, value);
+}
+
+/** Copies elements in this turn, in the place of none. */
+export function copyNow(call: Call, to: Key, target: KeyElements, source: Iterable<Element>): void {
+  const elements = mapPaced(call, source, ({ name, value }) => [name, value] as const);
+  checkStored(call, elements);
+  putAll(call, to, target, elements);
+}
+
 /** What the STORE forms do with their result. */
 export const storeElements: typeof replaceElements = (call, key, kind, elements, event) => {
-  const { length } = elements;
-  if (length > copiedMax) {
-    const bytes = elements.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
-    const fits = bytes <= cratedBytesMax && mayFill(call.ports, length);
-    checkCopied(length, fits ? cratedMax : copiedMax);
-  }
+  checkStored(call, elements);
   return replaceElements(call, key, kind, elements, event);
 };
 
@@ -166,18 +186,16 @@ export function replaceElements(
   call: Call,
   key: Buffer,
   kind: ElementKind,
-  elements: readonly (readonly [name: string, value: string])[],
+  elements: Pairs,
   event: KeyEvent,
 ): Later<number> {
   return replaceBy(call, key, kind, event, (stored) => {
-    if (mayFill(call.ports, elements.length)) {
-      fillNow(unitOf(call), { db: call.session.db, key }, stored, elements);
-    } else for (const [name, value] of elements) stored.set(name, value);
+    putAll(call, { db: call.session.db, key }, stored, elements);
     return elements.length;
   });
 }
 
-/** The same for elements that have been stored ahead. */
+/** The same for elements that have been stored ahead, and anew if the key was written since. */
 export function replaceByFill(
   call: Call,
   key: Buffer,
@@ -185,8 +203,8 @@ export function replaceByFill(
   event: KeyEvent,
 ): Later<number> {
   return replaceBy(call, key, kind, event, (stored) => {
-    if (stored.fill(dot, elements)) return elements.size;
-    throw new RedisError('ERR the key was written over meanwhile');
+    if (!stored.fill(dot, elements)) copyNow(call, { db: call.session.db, key }, stored, elements);
+    return elements.size;
   });
 }
 

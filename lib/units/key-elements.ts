@@ -25,7 +25,7 @@ import {
   join,
   nothingSeen,
 } from '../causal/version-vector.ts';
-import { holdsCollection } from '../causal/visible.ts';
+import { holdsCollection, visible } from '../causal/visible.ts';
 import { type Destination, ElementsCopy } from '../collections/copying.ts';
 import { CrateWriter } from '../collections/crates.ts';
 import { Elements } from '../collections/elements.ts';
@@ -99,6 +99,12 @@ export class KeyElements {
   /** The key was made by the first element that was set here. */
   get isNew(): boolean {
     return this.#isNew;
+  }
+
+  /** Whether the unit has begun this life of the key, by any of its commands. */
+  get isRenewed(): boolean {
+    const { isChanged, shown, stored, nowMs } = this.#head;
+    return isChanged && shown?.order !== visible(stored.record, nowMs)?.order;
   }
 
   /** Whether the key was made here, and this has not been asked before. */

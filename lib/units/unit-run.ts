@@ -208,9 +208,9 @@ class RunningUnit implements Unit {
     this.view.goesOn();
   }
 
-  once<A>(start: () => Later<A>, name?: string): A {
+  once<A>(start: () => Later<A>): A {
     this.goesOn();
-    return this.#steps.take(name ?? this.#nextStep(), start);
+    return this.#steps.take(this.#nextStep(), start);
   }
 
   keep<A>(kind: string, start: () => Later<A>, holds?: (kept: A) => boolean): A {

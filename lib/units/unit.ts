@@ -45,9 +45,8 @@ export interface Unit {
   /**
    * The answer of something that a unit cannot do in its turn. It is started once, however often
    * the unit runs; others may see it before the rest. Bodies ask for the same in the same order.
-   * `name`: of one that need not be asked for in every run.
    */
-  once<T>(start: () => Later<T>, name?: string): T;
+  once<T>(start: () => Later<T>): T;
   /**
    * For what another run would not get again: what the unit may change outside, what chance and the
    * clock give. The first, second, ... answer of a kind is that of an earlier run, as long as it

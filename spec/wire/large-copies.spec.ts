@@ -43,6 +43,35 @@ describe('large collections beside redis-server', () => {
         DEL d
         ZADD d 1 new
         ZRANGE d 0 -1`,
+      'what a transaction has made itself': raw`
+        ${zadd} a
+        MULTI
+        ZUNIONSTORE b 2 a a
+        DEL a
+        RENAME b a
+        ZUNIONSTORE c 1 a
+        RENAME a c
+        ${sadd} a
+        EVAL "for i = 1, 11000 do redis.call('rpush', KEYS[1], i) end" 1 l
+        MOVE a 1
+        COPY l m
+        EXEC
+        ZRANGE c 0 2 WITHSCORES
+        MULTI
+        LTRIM l 0 1200
+        COPY l m REPLACE
+        SELECT 2
+        FLUSHDB
+        SELECT 0
+        MOVE c 2
+        EXEC
+        LLEN m
+        SELECT 2
+        ZCARD c`,
+      'again and again in one script': raw`
+        ${sadd} a
+        EVAL "for i = 1, 5 do redis.call('sadd', KEYS[1], i) redis.call('copy', KEYS[1], KEYS[2], 'replace') end" 2 a b
+        SCARD b`,
       'a set, in another database': raw`
         ${sadd} a
         MOVE a 3
@@ -167,6 +196,19 @@ describe('a large collection that is renamed', () => {
     expect(await client.sdiff('dumped', 'restored')).to.deep.equal([]);
     expect(await client.scard('restored')).to.equal(count);
     expect(await client.pttl('restored')).to.be.within(500_000, 1_000_000);
+  });
+
+  it('is restored twice in one transaction, and holds the second dump', async () => {
+    const dumpOf = async (prefix: string): Promise<Buffer> => {
+      const members = Array.from({ length: count }, (_, at) => `${prefix.repeat(20)}${at}`);
+      await client.sadd(prefix, members);
+      return client.dumpBuffer(prefix);
+    };
+    const [first, second] = [await dumpOf('x'), await dumpOf('y')];
+    const both = client.multi().sunionstore('twice', 'x');
+    for (const dump of [first, second]) both.restore('twice', 0, dump, 'REPLACE');
+    expect((await both.exec())?.map(([, reply]) => reply)).to.deep.equal([count, 'OK', 'OK']);
+    expect(await client.sintercard(2, 'twice', 'y')).to.equal(count);
   });
 
   it('wakes clients that wait for the new name', async () => {

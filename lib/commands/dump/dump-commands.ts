@@ -109,20 +109,20 @@ function valueIn({ ports }: Call, payload: Buffer): RdbValue {
 
 /** A longer dump is taken over in short steps. */
 const quickBytes = 64 * 1024;
+/** A dump ends with its CRC-64. */
+const checksumBytes = 8;
 
 /** What a long dump holds; elements have been stored ahead. */
 function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbString | Fill {
   const target = { db: call.session.db, key: own(key) };
-  return unit.once(
-    async () => {
-      const value = valueIn(call, payload);
-      if (value.type === 'string') return { ...value, bytes: own(value.bytes) };
-      const { kind, elements } = elementsFor(call, value);
-      void unit.coordinator.update(target.db, target.key, { kind: 'delete' });
-      return fillAhead(call, target, unit.elements(target.db, target.key, kind), elements);
-    },
-    `restore ${keyText(target.db, target.key)}`,
-  );
+  const checksum = payload.toString('hex', payload.length - checksumBytes);
+  return unit.keep(`dump ${checksum} for ${keyText(target.db, target.key)}`, async () => {
+    const value = valueIn(call, payload);
+    if (value.type === 'string') return { ...value, bytes: own(value.bytes) };
+    const { kind, elements } = elementsFor(call, value);
+    void unit.coordinator.update(target.db, target.key, { kind: 'delete' });
+    return fillAhead(call, target, unit.elements(target.db, target.key, kind), elements);
+  });
 }
 
 function write(

@@ -1,18 +1,17 @@
 /** Collections under another name. Large ones are copied ahead (commands/filling.ts). */
-import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { ElementKind } from '../../storage/element-keys.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
-import type { Unit } from '../../units/unit.ts';
 import { type Key, keyText } from '../../units/unit.ts';
 import type { Update } from '../../updates/update.ts';
 import { refuseApart } from '../apart.ts';
 import { unconditionally } from '../arguments.ts';
 import type { Call } from '../command.ts';
-import { checkCopied } from '../elements.ts';
+import { copyNow } from '../elements.ts';
 import { mayFill, storeAhead } from '../filling.ts';
 import { noteWrite, notify } from '../key-notes.ts';
 import { type KeyEvent, keyEvents } from '../notifier.ts';
+import { unitOf } from '../together.ts';
 
 const apart =
   'CROSSSLOT no node owns both keys: a hash, set, sorted set, list or stream can be renamed or ' +
@@ -40,40 +39,46 @@ export function copyElements(call: Call, copying: Copying): Later<boolean> {
     const change = (update: Update): void => void coordinator.update(to.db, to.key, update);
     change({ kind: 'delete' });
     const target = unit.elements(to.db, to.key, kind);
-    if (source !== undefined) copyAll(call, unit, copying, source, target);
+    if (source !== undefined && !copyAhead(call, copying, source, target)) {
+      copyNow(call, to, target, source);
+    }
     if (expireAtMs !== 0) change({ kind: 'expire', expireAtMs, condition: unconditionally });
     notify(call, to.db, to.key, [keyEvents.new, ...events]);
     return true;
   });
 }
 
+/** So many are copied in one turn sooner than a second time ahead. */
+const quickMax = 10_000;
 /** Where they change so quickly that a copy is old before it is made. */
 const triesMax = 3;
 
-function copyAll(
+/** What the unit has made itself is usually made anew in each run, so no copy ahead fits it. */
+function triesFor({ size, isRenewed }: KeyElements): number {
+  if (size <= quickMax) return isRenewed ? 0 : 1;
+  return isRenewed ? 1 : triesMax;
+}
+
+/** False: none of the copies was of use. */
+function copyAhead(
   call: Call,
-  unit: Unit,
   { from, to }: Copying,
   source: KeyElements,
   target: KeyElements,
-): void {
-  if (!mayFill(call.ports, source.size)) {
-    checkCopied(source.size);
-    for (const { name, value } of source) target.set(name, value);
-    return;
+): boolean {
+  const unit = unitOf(call);
+  const name = `copy of ${keyText(from.db, from.key)} to ${keyText(to.db, to.key)}`;
+  for (let left = mayFill(call.ports, source.size) ? triesFor(source) : 0; left > 0; left -= 1) {
+    const { copy, fill } = unit.keep(name, async () => {
+      const fill = target.newFill();
+      const copy = source.copyFor(target);
+      const { destination } = copy.elements;
+      await storeAhead(call, to, fill, destination.crates, copy.elements.make());
+      return { copy, fill };
+    });
+    // The unit may run again, and the source change until then.
+    unit.onCommit(() => copy.elements.end());
+    if (target.takeCopy(copy, fill, source)) return true;
   }
-  for (let tries = 0; tries < triesMax; tries += 1) {
-    const { copy, fill } = unit.once(
-      async () => {
-        const fill = target.newFill();
-        const copy = source.copyFor(target);
-        const { destination } = copy.elements;
-        await storeAhead(call, to, fill, destination.crates, copy.elements.make());
-        return { copy, fill };
-      },
-      `copy ${tries} of ${keyText(from.db, from.key)} to ${keyText(to.db, to.key)}`,
-    );
-    if (target.takeCopy(copy, fill, source)) return;
-  }
-  throw new RedisError('ERR the elements change too quickly to be copied');
+  return false;
 }
