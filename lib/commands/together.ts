@@ -68,8 +68,8 @@ export function withFork<T>(session: Session, unit: Unit, run: () => T): T {
 
 /**
  * One command of a unit, answered in the turn. One that fails leaves nothing behind, but a script
- * keeps what it did before. One that cannot answer in the turn (INFO, KEYS) is run once, outside,
- * however often the unit runs.
+ * keeps what it did before. One that cannot answer in the turn (INFO, KEYS), or concerns the server
+ * and not the data (CONFIG, CLIENT), is run once, however often the unit runs.
  */
 export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer[]): Reply {
   const unit = unitOf(call);
@@ -78,7 +78,10 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   const isSeen = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;
   if (unit.isVoid && isSeen) throw notHere;
   const mark = unit.mark();
-  const reply = unit.once(() => entry.run(call, args));
+  const run = (): Reply => unit.once(() => entry.run(call, args));
+  // A new run begins as the user of the first one, so AUTH and HELLO are repeated.
+  const isOutside = isSeen && entry.notInScripts && !entry.withoutAuth;
+  const reply = isOutside ? unit.keep('reply', run) : run();
   if (reply instanceof ErrorReply && entry.row.group !== 'scripting') unit.revert(mark);
   return reply;
 }

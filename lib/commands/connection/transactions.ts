@@ -184,13 +184,14 @@ function execTogether(
   elsewhere: (() => Later<Reply>) | undefined,
 ): Later<Reply> {
   const { session, ports } = call;
-  const { r, w } = session;
+  const { r, w, user } = session;
   const keys = used.map((key) => ({ db, key }));
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
   const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
   const needs = { keys: [...watched, ...keys], r, w, looksUp, recipient: session };
   const run = (unit: Unit): Reply => {
     session.db = db;
+    session.user = user;
     return withFork(session, unit, () => {
       const inside = within(call, unit);
       if (unit.once(() => changed(inside, watched))) return nullArray;

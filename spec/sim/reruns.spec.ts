@@ -1,0 +1,68 @@
+/** A unit of work runs again when it has lacked something. Its client must not notice that. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+type Line = readonly (string | number)[];
+
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
+
+/** The answers to commands that are sent in one go. */
+function pipeline(ring: SimRing, node: number, lines: readonly Line[]): Promise<unknown[]> {
+  const connection = ring.connect(node);
+  return ring.time.run(Promise.all(lines.map((line) => connection.send(...line))));
+}
+
+async function exec(ring: SimRing, lines: readonly Line[]): Promise<unknown> {
+  return (await pipeline(ring, 0, [['MULTI'], ...lines, ['EXEC']])).at(-1);
+}
+
+/** Nothing is in memory afterwards. */
+async function restart(ring: SimRing): Promise<void> {
+  for (const node of ring.present) await ring.time.run(ring.stop(node));
+  await ring.startAll();
+}
+
+for (const nodes of [1, 3]) {
+  describe(`a transaction that runs again, on ${nodes} nodes`, () => {
+    it('renames two large sets, and loses nothing that is added to the first meanwhile', async () => {
+      const ring = await new SimRing(1, { nodes }).found();
+      for (const key of ['a', 'b']) await ring.run(0, 'SADD', key, ...numbers(1500));
+      const connection = ring.connect(0);
+      for (const line of ['MULTI', 'RENAME a x', 'RENAME b y']) connection.send(...line.split(' '));
+      const done = connection.send('EXEC');
+      let added = 0;
+      for (; done.pending && added < 1000; added += 1) await ring.run(0, 'SADD', 'a', `m${added}`);
+      expect(await done).to.deep.equal(['+OK', '+OK']);
+      expect(await ring.run(0, 'SUNIONSTORE', 'all', 'a', 'x')).to.equal(1500 + added);
+    });
+
+    it('asks and changes its connection and the server once', async () => {
+      const ring = await new SimRing(2, { nodes }).found();
+      await ring.run(0, 'SET', 'cold', 'v');
+      await restart(ring);
+      await ring.run(0, 'ACL', 'SETUSER', 'u');
+      const lines = ['CLIENT GETNAME', 'CLIENT SETNAME new', 'ACL DELUSER u', 'SELECT 1', 'DBSIZE'];
+      const script = ['EVAL', "redis.call('select', 0) return redis.call('get', 'cold')", 0];
+      const replies = await exec(ring, [...lines.map((line) => line.split(' ')), script]);
+      expect(replies).to.deep.equal([null, '+OK', 1, '+OK', 0, 'v']);
+    });
+
+    it('gives no script the rights of a user that comes behind it', async () => {
+      const ring = await new SimRing(3, { nodes }).found();
+      await ring.run(0, 'SET', 'cold', 1);
+      await restart(ring);
+      await ring.run(0, 'ACL', 'SETUSER', 'reader', 'on', 'nopass', '~*', '+@all', '-@write');
+      const replies = await pipeline(ring, 0, [
+        ['AUTH', 'reader', 'any'],
+        ['MULTI'],
+        ['EVAL', "return redis.call('incr', 'cold')", 0],
+        ['AUTH', 'default', 'any'],
+        ['EVAL', "return redis.call('get', 'cold')", 0],
+        ['EXEC'],
+      ]);
+      const [refused, ...rest] = replies.at(-1) as unknown[];
+      expect(refused).to.include("can't run this command");
+      expect(rest).to.deep.equal(['+OK', '1']);
+    });
+  });
+}
