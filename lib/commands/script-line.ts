@@ -6,7 +6,7 @@
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
-import type { Reply } from '../protocol/reply.ts';
+import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
@@ -18,6 +18,9 @@ const togetherMax = 100;
 
 /** The bytes of one client's scripts that may wait. */
 const waitingBytesMax = 1024 * 1024;
+
+/** Refusals of a whole unit for what one of its scripts has done. Nothing has happened then. */
+const ofOne = /^(CROSSSLOT|ERR) /;
 
 interface Kind {
   /** Runs a script in a unit that has begun. */
@@ -58,6 +61,8 @@ export function inLine(
 export class ScriptLine {
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
+  /** The first so many have failed together, and run one by one. */
+  #suspects = 0;
   /** A script is unanswered. */
   isRunning = false;
 
@@ -83,7 +88,7 @@ export class ScriptLine {
   #goOn(call: Call): void {
     // What a client had sent when it left does not begin any more.
     if (call.session.isGone) this.#waiting = [];
-    const scripts = this.#waiting.slice(0, togetherMax);
+    const scripts = this.#waiting.slice(0, this.#suspects > 0 ? 1 : togetherMax);
     this.isRunning = scripts.length > 0;
     if (!this.isRunning) return;
     const end = (count: number, tell: (answer: Deferred<Reply>, at: number) => void): void => {
@@ -91,7 +96,14 @@ export class ScriptLine {
         this.#waitingBytes -= bytesOf(script);
         tell(script.answer, at);
       }
+      this.#suspects = Math.max(0, this.#suspects - count);
       this.#goOn(call);
+    };
+    const failed = (error: unknown): void => {
+      const isOfOne =
+        scripts.length > 1 && error instanceof RedisError && ofOne.test(error.message);
+      if (isOfOne) this.#suspects = scripts.length;
+      end(isOfOne ? 0 : scripts.length, (answer) => answer.fail(error));
     };
     const heldUp = scripts.filter(({ sinceMs }) => call.ports.stoodStillSince(sinceMs));
     if (heldUp.length > 0) {
@@ -101,7 +113,7 @@ export class ScriptLine {
     outcomeOf(
       () => runFirst(call, scripts),
       (replies) => end(replies.length, (answer, at) => answer.settle(replies[at] ?? null)),
-      (error) => end(scripts.length, (answer) => answer.fail(error)),
+      failed,
     );
   }
 }
@@ -119,9 +131,10 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
   if (node !== 'here') {
     for (const key of keys) noteWrite(call, db, key);
     const commands = scripts.map(({ args }) => args);
-    return after(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) =>
-      Array.isArray(reply) ? reply : scripts.map(() => reply),
-    );
+    return after(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
+      if (reply instanceof ErrorReply) throw new RedisError(reply.text);
+      return Array.isArray(reply) ? reply : scripts.map(() => reply);
+    });
   }
   const needs = { keys: keys.map((key) => ({ db, key })), r, w, recipient: session };
   const inTurn = untilTurnEnds(ports.system, scripts);

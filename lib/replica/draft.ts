@@ -55,6 +55,8 @@ export class Draft implements Current {
   #shown: Sibling | undefined;
   /** See `collectionShown`: by the row alone. */
   #collectionStored: number | undefined;
+  /** It is an empty stand-in for a collection, whose elements may be looked up as a guess. */
+  mayLookUp = false;
   readonly #collections: FindCollection | undefined;
   readonly #atFirst: Collection | undefined;
 
@@ -190,9 +192,9 @@ export class Draft implements Current {
 const noElements: FindCollection = { find: () => new Collection(0) };
 
 /** Stands in for a key whose row is not in memory, in a run that will not be stored. */
-export function emptyDraft(place: Place, nowMs: number): Draft {
+export function standIn(place: Place, nowMs: number, record: Record = emptyRecord): Draft {
   const issue = (): Dot => ({ actor: 1, stamp: 1 });
-  const held = { ...emptyRecord, nowMs, record: emptyRecord, elements: nothingSeen };
+  const held = { ...record, nowMs, record, elements: nothingSeen };
   const stored = { ...held, mine: noActors, issue };
   return new Draft(place, undefined, { ...stored, issueFor: issue }, noElements);
 }

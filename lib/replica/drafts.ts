@@ -7,16 +7,17 @@ import { borrowedBytesMax, emptyBytes, mapKey } from '../base/bytes.ts';
 import { after, Deferred, type Later, nothing } from '../base/later.ts';
 import { flatOf, foundOf } from '../base/lists.ts';
 import type { Record, Stamp } from '../causal/record.ts';
-import { withoutFlushed } from '../causal/visible.ts';
+import { holdsCollection, withoutFlushed } from '../causal/visible.ts';
 import { CurrentRow } from '../records/current.ts';
 import type { FlushStamps } from '../records/flush-stamps.ts';
 import { mergeInto } from '../records/incoming.ts';
 import { headPlaceOf, type Place } from '../records/place.ts';
+import { readRecord } from '../records/stored-record.ts';
 import type { System } from '../runtime/ports.ts';
 import { elementKinds, parseElement } from '../storage/element-keys.ts';
 import { Collection } from './collections/collection.ts';
 import type { ElementWatch } from './collections/element-watch.ts';
-import { Draft, type OpenDraft } from './draft.ts';
+import { Draft, type OpenDraft, standIn } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
 import type { DoesWithout } from './look-up.ts';
 import type { PeerStamps } from './peer-stamps.ts';
@@ -126,6 +127,20 @@ export class Drafts {
     if (isLong && this.#rows.isBusy(place)) return undefined;
     if (found === undefined || this.#lacksElements(place, found)) return undefined;
     return this.of(place, found, nowMs, flushedBy);
+  }
+
+  /**
+   * For a run that will not be stored, and only learns which keys it needs: a script that gets no
+   * value where it expects one ends with an error, and would learn of one key in each run.
+   */
+  guess(place: Place, nowMs: number): Draft {
+    const found = place.isElement ? undefined : this.#rows.peek(place);
+    const row = found && nonEmpty(found);
+    const record = row && withoutFlushed(readRecord(row), this.#ports.flushed().of(place.db));
+    const hasElements = record !== undefined && holdsCollection(record);
+    const draft = standIn(place, nowMs, hasElements ? undefined : record);
+    draft.mayLookUp = hasElements;
+    return draft;
   }
 
   /** `found`: the newest row of the key; empty: there is none. */

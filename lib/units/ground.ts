@@ -3,7 +3,7 @@ import type { Stamp, VersionVector } from '../causal/record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import type { Locator, Place } from '../records/place.ts';
-import type { Draft, OpenDraft } from '../replica/draft.ts';
+import type { Draft } from '../replica/draft.ts';
 import type { Unit } from './unit.ts';
 
 export interface Ground {
@@ -12,7 +12,7 @@ export interface Ground {
   readonly limits: UpdateLimits;
   readonly nowMs: number;
   /** A key as far as this node knows it: for void runs, which only learn what they need. */
-  readonly guess?: OpenDraft | undefined;
+  guess(place: Place): Draft;
   /** For a flush of these databases, which counts from the commit on and hides what was `read`. */
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
   /** Called with each step and each change of a unit, because many may take long. */

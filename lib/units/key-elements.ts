@@ -139,7 +139,13 @@ export class KeyElements {
   }
 
   get(name: string): string | undefined {
-    return this.#known === undefined ? this.#read(name) : this.#elements()?.get(name);
+    if (this.#known === undefined) return this.#read(name);
+    return this.#elements()?.get(name) ?? (this.#head.mayLookUp ? this.#guess(name) : undefined);
+  }
+
+  /** Fields and scores mean something without the other elements. */
+  #guess(name: string): string | undefined {
+    return this.kind === 'hash' || this.kind === 'sortedSet' ? this.#read(name) : undefined;
   }
 
   #read(name: string): string | undefined {

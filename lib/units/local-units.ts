@@ -6,7 +6,7 @@ import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordin
 import type { Gates } from '../coordinator/common/gates.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import type { Locator, Place } from '../records/place.ts';
-import type { OpenDraft } from '../replica/draft.ts';
+import type { Draft, OpenDraft } from '../replica/draft.ts';
 import { doesWithout, type LookUp } from '../replica/look-up.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -84,6 +84,10 @@ class LocalGround implements UnitGround {
     const { nowMs } = this;
     if (!gates.areOpen) return undefined;
     return (place, flushedBy) => replica.drafts.open(place, nowMs, flushedBy);
+  }
+
+  guess(place: Place): Draft {
+    return this.#options.replica.drafts.guess(place, this.nowMs);
   }
 
   awaits(answers: Later<void>): void {

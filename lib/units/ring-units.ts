@@ -159,7 +159,8 @@ export class RingUnits implements Units {
     let isAgain = false;
     let isHeldUp = false;
     const ground = {
-      guess: (place: Place) => voids?.guess(place),
+      guess: (place: Place): Draft =>
+        voids?.guess(place) ?? this.#parts.replica.drafts.guess(place, ground.nowMs),
       keepVoid: (view: UnitView) => voids?.keep(view),
       awaits,
       nowMs: system.clock.wallMs(),

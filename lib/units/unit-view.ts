@@ -31,7 +31,7 @@ import type {
 } from '../coordinator/common/coordinator.ts';
 import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
 import { type Place, placeOfCrate } from '../records/place.ts';
-import { type Draft, emptyDraft, type OpenDraft } from '../replica/draft.ts';
+import type { Draft, OpenDraft } from '../replica/draft.ts';
 import type { Decision } from '../replica/replica.ts';
 import {
   type Element,
@@ -381,7 +381,7 @@ export class UnitView implements Coordinator, UnitChanges {
     const draft = this.#openDraft(place, this.flushes.get(place.db));
     if (draft === undefined) this.missing.push(place);
     if (this.missing.length > this.#missingMax) throw notHere;
-    return draft ?? this.#ground.guess?.(place) ?? emptyDraft(place, this.#ground.nowMs);
+    return draft ?? this.#ground.guess(place);
   }
 
   /** `undo`: what else has to be changed back with the record. */

@@ -2,7 +2,7 @@
 import type { Later } from '../../lib/base/later.ts';
 import type { KeysCoordinator } from '../../lib/coordinator/common/coordinator.ts';
 import { Locator, type Place } from '../../lib/records/place.ts';
-import { Draft } from '../../lib/replica/draft.ts';
+import { Draft, standIn } from '../../lib/replica/draft.ts';
 import { parseDataKey } from '../../lib/storage/keys.ts';
 import type { Unit, UnitNeeds, Units } from '../../lib/units/unit.ts';
 import { UnitRun } from '../../lib/units/unit-run.ts';
@@ -55,6 +55,7 @@ export class MemoryUnits implements Units {
         locator,
         limits: { stringBytesMax: 512 * 1024 * 1024, siblingLimit: 100 },
         nowMs: this.#wallMs(),
+        guess: (place) => standIn(place, this.#wallMs()),
         drawStamp: (unit, dbs) => {
           unit.once(() => data.flush(dbs));
           return 0;

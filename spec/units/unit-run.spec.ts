@@ -1,9 +1,11 @@
 /** One unit of work over any ground. */
 import { expect } from 'chai';
 import type { Place } from '../../lib/records/place.ts';
-import { emptyDraft, type OpenDraft } from '../../lib/replica/draft.ts';
+import { type OpenDraft, standIn } from '../../lib/replica/draft.ts';
 import { type UnitGround, UnitRun } from '../../lib/units/unit-run.ts';
 import { locator } from './local-bench.ts';
+
+const guess = (place: Place) => standIn(place, 0);
 
 describe('a unit of work', () => {
   it('asks for a key once, however often it names it: a second answer could be an older one', () => {
@@ -24,9 +26,9 @@ describe('a unit of work', () => {
     const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T => {
       runs += 1;
       const known = new Set(places.map(({ id }) => id));
-      return turn((place) => (known.has(place.id) ? emptyDraft(place, 0) : undefined));
+      return turn((place) => (known.has(place.id) ? standIn(place, 0) : undefined));
     };
-    const ground = { together, locator, nowMs: 0, commit: () => undefined };
+    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
     const run = new UnitRun(ground as unknown as UnitGround, [], ({ coordinator }) => {
       return keys.filter((key) => coordinator.read(0, key) !== undefined).length;
     });
@@ -37,10 +39,8 @@ describe('a unit of work', () => {
   it('gives each command the answers to its own questions, whatever those before it ask', () => {
     const key = Buffer.from('undeclared');
     const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T =>
-      turn((place) =>
-        places.some(({ id }) => id === place.id) ? emptyDraft(place, 0) : undefined,
-      );
-    const ground = { together, locator, nowMs: 0, commit: () => undefined };
+      turn((place) => (places.some(({ id }) => id === place.id) ? standIn(place, 0) : undefined));
+    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
     const run = new UnitRun(ground as unknown as UnitGround, [], (unit) => {
       unit.nextCommand();
       void unit.coordinator.read(0, key);

@@ -173,6 +173,12 @@ export class Rows implements RowSink<Pending> {
     return this.#inMemory(place) ?? (place.isElement ? readNow(this.#store, place) : undefined);
   };
 
+  /** Some recent row of a key, out of turn and as a copy; see `readNow`. */
+  peek(place: Place): Buffer | undefined {
+    const row = this.#inMemory(place);
+    return row === undefined ? readNow(this.#store, place) : unborrowed(row);
+  }
+
   /**
    * Runs `body` in one turn, once the rows of these keys are in memory and no earlier step on them
    * waits for the disk. What it returns is not waited for. `find` answers for other keys too, if

@@ -1,0 +1,62 @@
+/** Scripts that run again, or together with others, without their clients knowing. */
+import { expect } from 'chai';
+import { until, useRing } from '../support/ring-process.ts';
+
+const directives = ['--request-timeout-ms', '20000'];
+
+for (const nodes of [1, 3]) {
+  describe(`a script that adds up undeclared keys from the disk, on ${nodes} nodes`, () => {
+    const ring = useRing({ nodes, directives });
+    const kinds = {
+      strings: { write: "'set', key, i", read: "'get', key" },
+      fields: { write: "'hset', key, 'f', i", read: "'hget', key, 'f'" },
+      scores: { write: "'zadd', key, i, 'm'", read: "'zscore', key, 'm'" },
+    };
+    const forEachKey = (kind: string, statement: string): string =>
+      `for i = 1, 50 do local key = '${kind}' .. i ${statement} end`;
+
+    before(async () => {
+      for (const [kind, { write }] of Object.entries(kinds)) {
+        await ring()
+          .node(0)
+          .client.eval(forEachKey(kind, `redis.call(${write})`), 0);
+      }
+      await ring().killAll('SIGTERM');
+      await ring().restartAllWithoutSeeds();
+    });
+
+    for (const [kind, { read }] of Object.entries(kinds)) {
+      it(`does not run again for each of them: ${kind}`, async () => {
+        const node = ring().node(0);
+        const say = (what: string): string => `redis.log(redis.LOG_WARNING, '${what} ${kind}')`;
+        const loop = forEachKey(kind, `sum = sum + redis.call(${read})`);
+        const script = `${say('begins')} local sum = 0 ${loop} return sum`;
+        expect(await node.client.eval(script, 0)).to.equal(1275);
+        await node.client.eval(say('ended'), 0);
+        await until('the log is written', async () => node.log.includes(`ended ${kind}`));
+        expect(node.log.split(`begins ${kind}`).length - 1, 'runs').to.be.within(1, 5);
+      });
+    }
+  });
+}
+
+describe('a script in a pipeline over a ring', () => {
+  const ring = useRing({ nodes: 4, directives });
+  const count = "return redis.call('incr', KEYS[1])";
+  const failures = {
+    CROSSSLOT: "for i = 1, 100 do redis.call('get', i) end",
+    'stack overflow': "redis.call('flushdb') local function f() return 1 + f() end f()",
+  };
+  for (const [text, failing] of Object.entries(failures)) {
+    it(`fails alone: ${text}`, async () => {
+      for (const { client } of ring().nodes) {
+        await client.del('n');
+        const pipeline = client.pipeline();
+        for (const script of [count, count, failing, count, count]) pipeline.eval(script, 1, 'n');
+        const replies = (await pipeline.exec())?.map(([error, reply]) => error?.message ?? reply);
+        expect(replies?.splice(2, 1)[0]).to.include(text);
+        expect(replies).to.deep.equal([1, 2, 3, 4]);
+      }
+    });
+  }
+});
