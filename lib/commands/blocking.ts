@@ -104,6 +104,7 @@ async function waitFor(
   let ended: Reply | undefined;
   let next = new Deferred<void>();
   let wasCalled = false;
+  let callingKey: number | undefined;
   const end = (reply: Reply): void => {
     ended ??= reply;
     next.settle();
@@ -112,8 +113,9 @@ async function waitFor(
     session.db,
     command.keysOf(args),
     command.takenFrom && (command.lineOf?.(args) ?? ''),
-    () => {
+    (at) => {
       wasCalled = true;
+      callingKey ??= at;
       next.settle();
     },
   );
@@ -127,7 +129,9 @@ async function waitFor(
     while (ended === undefined) {
       // Made before the try: a call that comes meanwhile counts.
       next = new Deferred();
-      const reply = await tryAgain(call, command, args);
+      const first = callingKey;
+      callingKey = undefined;
+      const reply = await tryFrom(call, command, args, first);
       if (reply !== undefined && !isNothing(reply)) {
         taken = command.takenFrom?.(reply, args);
         return reply;
@@ -152,6 +156,24 @@ async function waitFor(
 function leave(session: Session): Reply {
   session.closing = true;
   return new Replies([]);
+}
+
+/**
+ * A pop begins with the key that has called it: what the others have got meanwhile may be for
+ * clients that have waited longer.
+ */
+function tryFrom(
+  call: Call,
+  command: Blocking,
+  args: readonly Buffer[],
+  first: number | undefined,
+): Promise<Reply | undefined> {
+  const tryAll = (): Promise<Reply | undefined> => tryAgain(call, command, args);
+  const popsFromOne = command.comesBack === true && command.keysOf(args).length > 1;
+  if (first === undefined || !popsFromOne) return tryAll();
+  return tryAgain(call, command, command.alone(args, first)).then((reply) =>
+    reply !== undefined && isNothing(reply) ? tryAll() : reply,
+  );
 }
 
 /** undefined: it has failed, and may not the next time. */

@@ -28,6 +28,12 @@ export interface Wait {
   end(taken?: Buffer): void;
 }
 
+/**
+ * It is worth trying again; that may come to nothing. `at`: the place among its keys of the one
+ * that has an element for this client.
+ */
+type Called = (at?: number) => void;
+
 interface Joined {
   readonly place: Place;
   readonly key: Buffer;
@@ -43,7 +49,7 @@ interface Waiter {
   readonly line: string | undefined;
   readonly sinceMs: number;
   joinedAtMs: number;
-  readonly called: () => void;
+  readonly called: Called;
 }
 
 type WaitParts = AskingParts & Pick<Parts, 'locator' | 'succession' | 'terms'>;
@@ -65,10 +71,10 @@ export class KeyWaits {
   }
 
   /**
-   * `called`: it is worth trying again; it may come to nothing. Try once more after this returns:
-   * an element may have come before the client was known to wait. `line`: see `Ticket`.
+   * Try once more after this returns: an element may have come before the client was known to wait.
+   * `line`: see `Ticket`.
    */
-  begin(db: number, keys: readonly Buffer[], line: string | undefined, called: () => void): Wait {
+  begin(db: number, keys: readonly Buffer[], line: string | undefined, called: Called): Wait {
     const { locator, system } = this.#parts;
     const nowMs = system.clock.monotonicMs();
     this.#numbers += 1;
@@ -97,7 +103,7 @@ export class KeyWaits {
   /** The first owner of a key calls a client of this node. */
   call(number: number, from: string, place: Place): void {
     const waiter = this.#waiters.get(number);
-    if (waiter !== undefined) waiter.called();
+    if (waiter !== undefined) callFor(waiter, place);
     else this.#tell(from, unitKinds.leave, encodeLeave(number, place, false));
   }
 
@@ -110,7 +116,8 @@ export class KeyWaits {
     waiter.joinedAtMs = system.clock.monotonicMs();
     const { number, line, sinceMs } = waiter;
     if (joined.owner === ring.self) {
-      this.#room.join(place.id, { id: `:${number}`, sinceMs, line, call: waiter.called });
+      const call = (): void => callFor(waiter, place);
+      this.#room.join(place.id, { id: `:${number}`, sinceMs, line, call });
       return;
     }
     const ageMs = waiter.joinedAtMs - sinceMs;
@@ -177,4 +184,9 @@ export class KeyWaits {
     const { transport, settings } = this.#parts;
     transport.call(peer, kind, body, settings().timeoutMs).listen(nothing, onLost);
   }
+}
+
+function callFor({ keys, called }: Waiter, { id }: Place): void {
+  const at = keys.findIndex(({ place }) => place.id === id);
+  called(at < 0 ? undefined : at);
 }

@@ -20,6 +20,25 @@ async function sleepersAfter(ring: SimRing, trouble: (push: () => void) => Promi
   return [...waiting];
 }
 
+describe('a client that waits for several keys', () => {
+  for (const nodes of [1, 3]) {
+    it(`leaves an element to one that has waited longer, on ${nodes} nodes`, async () => {
+      const ring = await new SimRing(6, { nodes }).found();
+      const answers: PromiseLike<unknown>[] = [];
+      for (const names of [['{q}b'], ['{q}b', '{q}c']]) {
+        answers.push(ring.begin(0, ring.session(0), 'BLPOP', ...names, 5));
+        await ring.time.advance(100);
+      }
+      const pushes = "redis.call('rpush', KEYS[1], 1) redis.call('rpush', KEYS[2], 2)";
+      await ring.run(0, 'EVAL', pushes, 2, '{q}c', '{q}b');
+      expect(await ring.time.run(Promise.all(answers))).to.deep.equal([
+        ['{q}b', '2'],
+        ['{q}c', '1'],
+      ]);
+    });
+  }
+});
+
 describe('a client that waits for a key', () => {
   for (const line of ['BLPOP queue 0', 'XREAD BLOCK 0 STREAMS log $']) {
     it(`can be unblocked while the ring is still being asked: ${line}`, async () => {
