@@ -50,6 +50,12 @@ export function holdsCollection({ siblings }: Record): boolean {
   return siblings.some(({ kind }) => kind === siblingKind.collection);
 }
 
+export function withoutCollections(record: Record): Record {
+  if (!holdsCollection(record)) return record;
+  const siblings = record.siblings.filter(({ kind }) => kind !== siblingKind.collection);
+  return { vv: record.vv, siblings };
+}
+
 /** What a plain GET shows: the winner if it is a live value. */
 export function visible(record: Record, nowMs: number): Sibling | undefined {
   const best = winner(record.siblings);

@@ -25,6 +25,7 @@ import { largeMin } from './collections/found-keys.ts';
 import { LongRemovals } from './long-removals.ts';
 import type { Replica } from './replica.ts';
 import { pagesOf, type RowPage } from './rows/row-pages.ts';
+import { nonEmpty } from './rows/rows.ts';
 
 /** Rows that are judged in one turn. */
 const pageRows = 250;
@@ -65,22 +66,36 @@ export class DeadElements {
   }
 
   /**
-   * Removes those that keys have come to cover since the last time. `found`: told of a key that is
-   * deleted, and has elements that its delete had not seen; and of one that is there without any.
+   * Removes those that keys have come to cover since the last time. `found`: told of a key that has
+   * elements which its delete or its string had not seen; and of one that is there without any.
    */
   async removeAll(isStopped: () => boolean, found: (head: Place) => void): Promise<void> {
     const { elements } = this.#replica;
+    const tell = async (head: Place): Promise<void> => {
+      if (elements.shows(head)) return;
+      await this.#loadBelow(head);
+      found(head);
+    };
     await this.#inGroups(elements.takeEmptied(), isStopped, async (head) => {
-      if ((await this.#removeFirst(head)) === 'others' && !elements.shows(head)) found(head);
+      if ((await this.#removeFirst(head)) === 'others') await tell(head);
     });
     if (isStopped()) return;
-    for (const head of this.#withOthers.splice(0)) if (!elements.shows(head)) found(head);
+    for (const head of this.#withOthers.splice(0)) await tell(head);
     for (const head of elements.takeHollow()) found(head);
     await this.#inGroups(elements.takeThinned(), isStopped, async (head) => {
       // A node that is alone has kept no rows of elements that were removed.
       if (!this.#isAlone()) await this.#removeFirst(head);
     });
     if (!isStopped()) await this.#removeLeft();
+  }
+
+  async #loadBelow(head: Place): Promise<void> {
+    const { rows, elements } = this.#replica;
+    const { done } = await rows.together([head], (find) => {
+      const row = find(head);
+      return { done: elements.collections.loadBelow(head, row && nonEmpty(row)) };
+    });
+    await done;
   }
 
   /** Small keys share a commit: clients end them faster than one for each could follow. */

@@ -57,8 +57,8 @@ export class Sweeper {
   /** Called for each key whose time is over, on every owner. */
   onExpired: (place: Place) => void = nothing;
   /**
-   * Called for a key that does not agree with its elements: it is deleted, and has some that its
-   * delete had not seen, or it is there without any.
+   * Called for a key that does not agree with its elements: it has some that its delete or its
+   * string had not seen, or it is there without any.
    */
   onHidden: (head: Place) => void = nothing;
   /** Since start, or CONFIG RESETSTAT. */

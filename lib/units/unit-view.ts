@@ -16,7 +16,7 @@ import {
   siblingKind,
   type VersionVector,
 } from '../causal/record.ts';
-import { holdsCollection, visible } from '../causal/visible.ts';
+import { visible } from '../causal/visible.ts';
 import type {
   Coordinator,
   DatabaseCounts,
@@ -33,17 +33,13 @@ import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
 import { type Place, placeOfCrate } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
 import type { Decision } from '../replica/replica.ts';
-import {
-  type Element,
-  type ElementKind,
-  elementKindOf,
-  elementKinds,
-} from '../storage/element-keys.ts';
+import { type Element, type ElementKind, elementKindOf } from '../storage/element-keys.ts';
 import type { Update, Visible } from '../updates/update.ts';
 import { DatabaseView } from './database-view.ts';
 import type { Ground } from './ground.ts';
 import { KeyElements, type UnitChanges } from './key-elements.ts';
 import { PatchedValues, patchOf } from './patched-values.ts';
+import { remedyFor, unseenCollection } from './reconciling.ts';
 import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
 
 /** Keys that a void run may ask for, or as many as it is known to need. */
@@ -70,16 +66,6 @@ const fewKeys = 4;
 const noFlushes: ReadonlyMap<number, Stamp> = new Map();
 const noDrafts: readonly Draft[] = [];
 const noneTaken: readonly Taken[] = [];
-
-/**
- * A key that was deleted beside elements that the delete had not seen, if the unit has looked at
- * them: they show at once, and so does their key, before it is made anew.
- */
-function unseenCollection(draft: Draft): Visible | undefined {
-  const kind = draft.knownCollection?.anyKind ?? 0;
-  if (kind === 0 || draft.shown !== undefined || holdsCollection(draft.record)) return undefined;
-  return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
-}
 
 export class UnitView implements Coordinator, UnitChanges {
   /** Keys whose rows have to be loaded before the unit can run. */
@@ -175,16 +161,10 @@ export class UnitView implements Coordinator, UnitChanges {
 
   revive(db: number, key: Buffer): void {
     const draft = this.#open(db, key);
-    const { shown } = draft;
-    if (shown?.kind === siblingKind.collection) {
-      const mayBeEmpty = shown.bytes[0] === elementKinds.stream;
-      if (!mayBeEmpty && draft.collection.size === 0) this.endKey(db, key);
-      return;
-    }
-    const kind = elementKindOf(draft.collection.anyKind);
-    if (kind !== undefined && visible(draft.record, draft.nowMs) === undefined) {
-      this.elements(db, key, kind).revive();
-    }
+    const remedy = remedyFor(draft);
+    if (remedy === 'delete') this.endKey(db, key);
+    else if (typeof remedy === 'string') this.elements(db, key, remedy).revive();
+    else if (remedy !== undefined) this.change(draft, remedy);
   }
 
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {

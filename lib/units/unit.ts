@@ -35,10 +35,7 @@ export interface Unit {
   store(db: number, key: Buffer, crates: Crates): void;
   /** The unit is going to read all of these: what is not in memory is loaded together. */
   need(db: number, keys: readonly Buffer[]): void;
-  /**
-   * Makes a key agree with its elements, after two sides have changed them: shows those again that
-   * a delete had not seen, and deletes a key that has none.
-   */
+  /** Makes a key agree with its elements, after two sides have changed them (reconciling.ts). */
   revive(db: number, key: Buffer): void;
   /** Wall clock, the same throughout the unit. */
   readonly nowMs: number;

@@ -20,7 +20,13 @@ import {
   type VersionVector,
 } from '../../causal/record.ts';
 import { compareDots, covered, including, join } from '../../causal/version-vector.ts';
-import { holdsCollection, liveSiblings, visible, winner } from '../../causal/visible.ts';
+import {
+  holdsCollection,
+  liveSiblings,
+  visible,
+  winner,
+  withoutCollections,
+} from '../../causal/visible.ts';
 import { type Current, HeldRow } from '../../records/current.ts';
 import { collectionValue, fillsIn } from '../../records/fills.ts';
 import type { Decision } from '../../replica/replica.ts';
@@ -100,20 +106,15 @@ export function decidePut(
   const shown = visible(current.record, current.nowMs);
   if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
   const fresh = newSibling(current, context);
-  const record = put(withoutCollections(current.record), context, {
+  // Even an expired collection would hide the value, and its elements end with it.
+  const held = { ...withoutCollections(current.record), vv: allSeen(current) };
+  const record = put(held, context, {
     ...fresh,
     expireAtMs: request.expireAtMs,
     bytes: value,
   });
   checkSiblings(current, record, siblingLimit);
   return { record, result: seen(including(context, fresh.dot)) };
-}
-
-/** Even an expired one would hide the value. */
-function withoutCollections(record: Record): Record {
-  if (!holdsCollection(record)) return record;
-  const siblings = record.siblings.filter(({ kind }) => kind !== siblingKind.collection);
-  return { vv: record.vv, siblings };
 }
 
 /**

@@ -224,18 +224,31 @@ export class QuorumWrite implements WaitLimit {
    * in the place of a damaged one; or waits for its turn.
    */
   async #supply(error: unknown, known: Known | undefined): Promise<void> {
-    const { elements, parts } = this.#tools;
+    const { parts } = this.#tools;
     const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
     if (error === comesLater) await this.#inLine?.behind;
     else if (error === lacksElements) {
       // Elements count as seen only under a key that shows them.
       for (const record of this.#elsewhere(known)) await parts.replica.absorb(this.#place, record);
-      await elements.confirm(this.#place, r);
+      await this.#confirmElements(r);
       this.#knowsElements = true;
     } else if (error instanceof StoreError && error.code === 'corrupt' && !this.#isMended) {
       this.#isMended = true;
       await new QuorumRead(parts, this.#place, r).start();
     } else throw error;
+  }
+
+  /**
+   * A plain write goes on with what this node knows if too few owners answer. If it were refused, a
+   * fallback would take it, which knows none of the elements.
+   */
+  async #confirmElements(r: number): Promise<void> {
+    try {
+      await this.#tools.elements.confirm(this.#place, r);
+    } catch (error) {
+      const areTooFew = error instanceof RedisError && error.message !== ceased;
+      if (!areTooFew || this.#plan.isPlain !== true) throw error;
+    }
   }
 
   /** A write over a collection takes over all that is known of its elements. */

@@ -108,6 +108,12 @@ export class Collections {
     return this.#readings.get(head.id)?.done ?? this.#begin(head, row && own(row));
   }
 
+  /** Reads the elements that a string has not seen, which no command looks for. */
+  loadBelow(head: Place, row: Buffer | undefined): Later<void> {
+    if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
+    return this.#readings.get(head.id)?.done ?? this.#begin(head, own(row));
+  }
+
   /** An element was looked up: its collection may be read for later, and nothing waits for it. */
   loadBehind(head: Place, row: Buffer | undefined): void {
     if (this.isBeingRead(head)) return;

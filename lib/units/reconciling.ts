@@ -1,0 +1,45 @@
+/**
+ * Makes a key agree with its elements, after two sides of a split have changed them (rule:
+ * collections).
+ *
+ *   the key has               its elements    it becomes
+ *   a collection              are all gone    the string that lies beside it, or else deleted
+ *   nothing, by a delete      are there       a collection
+ *   a string                  are there       a collection, with the string beside it
+ */
+import { plainSibling, put, type Record, siblingKind } from '../causal/record.ts';
+import { compareVersions, join, nothingSeen } from '../causal/version-vector.ts';
+import { holdsCollection, visible, withoutCollections } from '../causal/visible.ts';
+import { collectionValue } from '../records/fills.ts';
+import type { Draft } from '../replica/draft.ts';
+import { type ElementKind, elementKindOf, elementKinds } from '../storage/element-keys.ts';
+import type { Visible } from '../updates/update.ts';
+
+/** What has to be done: a new record of the key, its delete, or a new life of this kind. */
+export type Remedy = Record | 'delete' | ElementKind | undefined;
+
+export function remedyFor(draft: Draft): Remedy {
+  const { shown, record, nowMs } = draft;
+  if (shown?.kind === siblingKind.collection) {
+    if (draft.collection.size > 0) return undefined;
+    const string = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
+    if (visible(string, nowMs) !== undefined) return string;
+    return shown.bytes[0] === elementKinds.stream ? undefined : 'delete';
+  }
+  const kind = draft.collection.anyKind;
+  if (shown === undefined) return elementKindOf(kind);
+  // Other owners may know of a later string, which has seen the elements.
+  if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
+  const life = plainSibling(draft.issue(record.vv), collectionValue(kind, []));
+  return put(record, nothingSeen, { ...life, kind: siblingKind.collection });
+}
+
+/**
+ * A key that was deleted beside elements that the delete had not seen, if the unit has looked at
+ * them: they show at once, and so does their key, before it is made anew.
+ */
+export function unseenCollection(draft: Draft): Visible | undefined {
+  const kind = draft.knownCollection?.anyKind ?? 0;
+  if (kind === 0 || draft.shown !== undefined || holdsCollection(draft.record)) return undefined;
+  return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
+}

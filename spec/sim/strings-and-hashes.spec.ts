@@ -1,0 +1,86 @@
+/** A string is written over a hash, and not all owners of the key hear of it at once. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);
+const healedMs = 10_000;
+
+/** Each key is a hash. Then the first node runs one command, and the others another. */
+async function afterSplit(first: string, second: string): Promise<SimRing> {
+  const ring = await new SimRing(81, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+  for (const key of keys) await ring.run(0, 'HSET', key, 'old', 1);
+  await ring.time.advance(500);
+  const mend = ring.split();
+  await ring.time.advance(3000);
+  for (const [node, line] of [first, second].entries()) {
+    for (const key of keys) await ring.run(node, ...line.replace('KEY', key).split(' '));
+  }
+  mend();
+  await ring.time.advance(healedMs);
+  return ring;
+}
+
+async function expectEverywhere(ring: SimRing, command: string, expected: unknown): Promise<void> {
+  for (const node of ring.present) {
+    for (const key of keys) expect(await ring.run(node, command, key), key).to.deep.equal(expected);
+  }
+}
+
+describe('a string that one side of a split has written over a hash', () => {
+  const set = 'SET KEY string';
+  for (const inOrder of [(other: string) => [set, other], (other: string) => [other, set]]) {
+    const healed = (other: string) => afterSplit(...(inOrder(other) as [string, string]));
+
+    it(`gives way to what the other side has added: ${inOrder('HSET').join(', ')}`, async () => {
+      const ring = await healed('HSET KEY new 1');
+      await expectEverywhere(ring, 'HKEYS', ['new']);
+      for (const key of keys) expect(await ring.run(1, 'DEL', key)).to.equal(1);
+      await ring.time.advance(healedMs);
+      await expectEverywhere(ring, 'HKEYS', []);
+    });
+
+    it(`is not lost by an expiry of the hash: ${inOrder('EXPIRE').join(', ')}`, async () => {
+      const ring = await healed('EXPIRE KEY 5000');
+      await expectEverywhere(ring, 'GET', 'string');
+      await expectEverywhere(ring, 'TTL', -1);
+    });
+  }
+});
+
+describe('a string that is written over a hash while two of its owners are down', () => {
+  it('has replaced the hash when they are back', async () => {
+    const ring = await new SimRing(82, { nodes: 5 }).found();
+    const many = Array.from({ length: 40 }, (_, at) => `key${at}`);
+    for (const key of many) await ring.run(0, 'HSET', key, 'old', 1);
+    await ring.time.advance(500);
+    for (const node of [3, 4]) await ring.time.run(ring.stop(node));
+    await ring.time.advance(3000);
+    for (const key of many) expect(await ring.run(0, 'SET', key, 'string'), key).to.equal('+OK');
+    await ring.startAll();
+    await ring.time.advance(healedMs);
+    for (const key of many) {
+      expect(await ring.run(3, 'GETDEL', key), key).to.equal('string');
+      expect(await ring.run(4, 'HKEYS', key), key).to.deep.equal([]);
+    }
+  });
+});
+
+describe('a string that is written over a hash whose time is over', () => {
+  for (const nodes of [1, 3]) {
+    it(`stays, and so does the end of the hash, on ${nodes} nodes`, async () => {
+      const ring = await new SimRing(83, { nodes }).found();
+      const writes = [['SET'], ['SETNX'], ['APPEND'], ['GETSET'], ['DYN.PUT', '']] as const;
+      for (const [verb, ...context] of writes) {
+        await ring.run(0, 'HSET', verb, 'old', 1);
+        await ring.run(0, 'PEXPIRE', verb, 20);
+        await ring.time.advance(30);
+        await ring.run(0, verb, verb, ...context, 'string');
+      }
+      await ring.time.advance(healedMs);
+      for (const [verb] of writes) {
+        expect(await ring.run(0, 'GETDEL', verb), verb).to.equal('string');
+        expect(await ring.run(0, 'HKEYS', verb), verb).to.deep.equal([]);
+      }
+    });
+  }
+});
