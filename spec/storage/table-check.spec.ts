@@ -81,6 +81,12 @@ describe('a damaged table', () => {
     expect(check(flipped(2, 0x7f))).to.throw(Damage);
   });
 
+  it('is refused with a key that is neither of a value nor of a deletion', () => {
+    // The first entry: three lengths of a byte each, then its key, which ends with a tag of 8 bytes.
+    const kindAt = 3 + (file[1] as number) - 8;
+    expect(check(flipped(kindAt, 0x54))).to.throw(Damage, 'no kind');
+  });
+
   it('is refused with a flip anywhere in the filter and the index, or in the magic number', () => {
     const end = file.length - 48;
     const filter = file.indexOf('filter.leveldb');

@@ -14,7 +14,7 @@ import {
   maskedChecksum,
   tagBytes,
 } from './engine-bytes.ts';
-import { type Entry, footerBytes, magic, trailerBytes, wordBytes } from './table-check.ts';
+import { type Entry, footerBytes, kindMax, magic, trailerBytes, wordBytes } from './table-check.ts';
 
 interface Block {
   readonly entries: readonly Entry[];
@@ -23,8 +23,6 @@ interface Block {
   readonly isWhole: boolean;
 }
 
-/** Kinds of writes: a deletion and a value. */
-const kindMax = 1;
 /** Keys of an index have it where no entry does. */
 const numberMax = 2n ** 56n - 1n;
 const entriesPerBlock = 16;

@@ -28,6 +28,8 @@ export const trailerBytes = 5;
 export const footerBytes = 48;
 export const magic = Buffer.from('57fb808b247547db', 'hex');
 export const wordBytes = 4;
+/** Kinds of writes: a deletion and a value. */
+export const kindMax = 1;
 
 /** Throws Damage if the table must not be opened; `file` is the whole table. */
 export function checkTable(file: Buffer, table: LiveTable): void {
@@ -66,6 +68,8 @@ function checkedKeys(block: Buffer): { readonly first: Buffer; readonly last: Bu
   let last: Buffer | undefined;
   for (const { key } of entriesOf(block)) {
     if (key.length < tagBytes) throw new Damage('a key is too short');
+    // The engine fails each cursor that passes such a key, and never drops it.
+    if ((key[key.length - tagBytes] as number) > kindMax) throw new Damage('a key has no kind');
     if (last !== undefined && compareInternal(last, key) >= 0) {
       throw new Damage('keys are out of order');
     }
