@@ -19,8 +19,11 @@ const togetherMax = 100;
 /** The bytes of one client's scripts that may wait. */
 const waitingBytesMax = 1024 * 1024;
 
-/** Refusals of a whole unit for what one of its scripts has done. Nothing has happened then. */
-const ofOne = /^(CROSSSLOT|ERR) /;
+/**
+ * Refusals of a whole unit for what one of its scripts has done: it has used a key of other owners,
+ * or was ended after it had emptied a database. Unlike other errors they leave nothing.
+ */
+const ofOne = /^CROSSSLOT |stack overflow|not enough memory|has changed nothing/;
 
 interface Kind {
   /** Runs a script in a unit that has begun. */
