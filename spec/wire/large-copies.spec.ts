@@ -211,6 +211,16 @@ describe('a large collection that is renamed', () => {
     expect(await client.sintercard(2, 'twice', 'y')).to.equal(count);
   });
 
+  it('is restored by a script whose dump is another one in each run', async () => {
+    const members = Array.from({ length: count }, (_, at) => `${'m'.repeat(20)}${at}`);
+    await client.sadd('drawn', members);
+    const copy = "return redis.call('restore', KEYS[2], 0, redis.call('dump', KEYS[1]))";
+    const replies = await client.multi().spop('drawn', 5).eval(copy, 2, 'drawn', 'left').exec();
+    expect(replies?.[1]).to.deep.equal([null, 'OK']);
+    expect(await client.scard('left')).to.equal(count - 5);
+    expect(await client.sdiff('left', 'drawn')).to.deep.equal([]);
+  });
+
   it('wakes clients that wait for the new name', async () => {
     await client.eval("for i = 1, 3000 do redis.call('rpush', KEYS[1], i) end", 1, 'jobs');
     const workers = [client.duplicate(), client.duplicate()];

@@ -5,7 +5,7 @@ import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { dumped, isDump, restored } from '../../rdb/dump.ts';
-import type { RdbCollection, RdbString, RdbValue } from '../../rdb/value.ts';
+import type { RdbCollection, RdbValue } from '../../rdb/value.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
 import { lookUpAny, update } from '../access.ts';
@@ -112,17 +112,22 @@ const quickBytes = 64 * 1024;
 /** A dump ends with its CRC-64. */
 const checksumBytes = 8;
 
-/** What a long dump holds; elements have been stored ahead. */
-function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbString | Fill {
+/**
+ * What a long dump holds; elements have been stored ahead. A script that runs again may come with
+ * another dump each time, which is then read in the turn.
+ */
+function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbValue | Fill {
   const target = { db: call.session.db, key: own(key) };
   const checksum = payload.toString('hex', payload.length - checksumBytes);
-  return unit.keep(`dump ${checksum} for ${keyText(target.db, target.key)}`, async () => {
+  const ahead = unit.keep(`dump for ${keyText(target.db, target.key)}`, async () => {
     const value = valueIn(call, payload);
-    if (value.type === 'string') return { ...value, bytes: own(value.bytes) };
+    if (value.type === 'string') return { checksum, value: { ...value, bytes: own(value.bytes) } };
     const { kind, elements } = elementsFor(call, value);
     void unit.coordinator.update(target.db, target.key, { kind: 'delete' });
-    return fillAhead(call, target, unit.elements(target.db, target.key, kind), elements);
+    const stored = unit.elements(target.db, target.key, kind);
+    return { checksum, value: await fillAhead(call, target, stored, elements) };
   });
+  return ahead.checksum === checksum ? ahead.value : valueIn(call, payload);
 }
 
 function write(
