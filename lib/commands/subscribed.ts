@@ -1,4 +1,6 @@
 /** What one client is subscribed to, and its end. In RESP2 such a client may say little else. */
+import { Deferred, type Later } from '../base/later.ts';
+import type { Reply } from '../protocol/reply.ts';
 import { type ClientKind, ClientSubscriptions, clientKinds } from '../pubsub/channels.ts';
 import type { Subscriber } from '../pubsub/topics.ts';
 import type { Call } from './command.ts';
@@ -26,6 +28,19 @@ export function subscriptionsOf(
     for (const kind of clientKinds) ports.pubsub.unsubscribe(kind, held.names(kind), subscriber);
   });
   return held;
+}
+
+/** Runs a transaction that may subscribe. Messages that come meanwhile go behind its reply. */
+export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply> {
+  const client = call.ports.clients.byId(call.session.id);
+  if (client === undefined) return run();
+  const held = subscriptionsOf(call, client);
+  const reply = new Deferred<Reply>();
+  const opened = (): void => held.opened();
+  held.opens();
+  reply.listen(opened, opened);
+  reply.follow(run);
+  return reply;
 }
 
 export function unsubscribe({ session, ports }: Call, kind: ClientKind, name: Buffer): void {

@@ -368,6 +368,19 @@ describeWith('redis-server', 'publish and subscribe beside redis-server', () => 
   }
 });
 
+describe('a transaction that subscribes', () => {
+  const server = useServer();
+
+  it('is answered before the first message comes', async () => {
+    const client = await RawClient.connect(server().port, { undecoded: true });
+    const lines = ['MULTI', 'SUBSCRIBE news', 'SET k v', 'PUBLISH news first', 'EXEC'];
+    client.send(Buffer.from(lines.map((line) => `${line}\r\n`).join('')));
+    const received = String(await client.receiveUntil('first\r\n'));
+    await client.close();
+    expect(received).to.match(/\bsubscribe\b[\s\S]*\bmessage\b/);
+  });
+});
+
 describe('publish and subscribe over a ring, with the clients of applications', function () {
   this.timeout(30_000);
   const ring = useRing({ nodes: 3 });

@@ -35,6 +35,7 @@ import { KeysInFlight } from '../in-flight.ts';
 import { noteWrite } from '../key-notes.ts';
 import { denialFor, refusalInExec } from '../permissions.ts';
 import type { QueuedCommand, Session, Watched } from '../session.ts';
+import { beforeMessages } from '../subscribed.ts';
 import { runInside, untilTurnEnds, withFork, within } from '../together.ts';
 import { differ, versionNow } from '../versions.ts';
 
@@ -106,10 +107,16 @@ function exec(call: Call): Later<Reply> {
   const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {
     const used = flatOf(allowed, ({ entry, args }) => entry.keysOf(args));
     const batch = { db, watched, queue: allowed, used };
-    return execWhere(call, batch, call.settledHere ? 0 : timesAnew);
+    const moves = call.settledHere ? 0 : timesAnew;
+    if (!allowed.some(changesSubscriptions)) return execWhere(call, batch, moves);
+    return beforeMessages(call, () => execWhere(call, batch, moves));
   };
   const isFree = call.settledHere || session.user?.limits === undefined;
   return isFree ? run(queue) : runAllowed(call, queue, run);
+}
+
+function changesSubscriptions({ entry }: QueuedCommand): boolean {
+  return entry.notInScripts && entry.row.group === 'pubsub';
 }
 
 /** The rules may have changed since: what they forbid is refused in its place. */
