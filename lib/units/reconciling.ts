@@ -20,11 +20,13 @@ export type Remedy = Record | 'delete' | ElementKind | undefined;
 
 export function remedyFor(draft: Draft): Remedy {
   const { shown, record, nowMs } = draft;
-  if (shown?.kind === siblingKind.collection) {
+  if (holdsCollection(record)) {
     if (draft.collection.size > 0) return undefined;
-    const string = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
-    if (visible(string, nowMs) !== undefined) return string;
-    return shown.bytes[0] === elementKinds.stream ? undefined : 'delete';
+    const others = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
+    if (visible(others, nowMs) !== undefined) return others;
+    // A stream may be empty, unless the other side has ended it.
+    const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
+    return shown === undefined || mayStay ? undefined : 'delete';
   }
   const kind = draft.collection.anyKind;
   if (shown === undefined) return elementKindOf(kind);

@@ -5,16 +5,17 @@ import { SimRing } from './sim-ring.ts';
 const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);
 const healedMs = 10_000;
 
-/** Each key is a hash. Then the first node runs one command, and the others another. */
-async function afterSplit(first: string, second: string): Promise<SimRing> {
+/** Each key is a hash, or what `make` makes. Then the first node runs one command, and the others another. */
+async function afterSplit(first: string, second: string, make = ['HSET']): Promise<SimRing> {
   const ring = await new SimRing(81, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
-  for (const key of keys) await ring.run(0, 'HSET', key, 'old', 1);
+  for (const key of keys) await ring.run(0, ...make.toSpliced(1, 0, key), 'old', 1);
   await ring.time.advance(500);
   const mend = ring.split();
   await ring.time.advance(3000);
   for (const [node, line] of [first, second].entries()) {
     for (const key of keys) await ring.run(node, ...line.replace('KEY', key).split(' '));
   }
+  await ring.time.advance(500);
   mend();
   await ring.time.advance(healedMs);
   return ring;
@@ -39,12 +40,38 @@ describe('a string that one side of a split has written over a hash', () => {
       await expectEverywhere(ring, 'HKEYS', []);
     });
 
-    it(`is not lost by an expiry of the hash: ${inOrder('EXPIRE').join(', ')}`, async () => {
-      const ring = await healed('EXPIRE KEY 5000');
-      await expectEverywhere(ring, 'GET', 'string');
-      await expectEverywhere(ring, 'TTL', -1);
-    });
+    for (const expire of ['EXPIRE KEY 5000', 'PEXPIRE KEY 100']) {
+      it(`is not lost by an expiry of the hash: ${inOrder(expire).join(', ')}`, async () => {
+        const ring = await healed(expire);
+        await expectEverywhere(ring, 'GET', 'string');
+        await expectEverywhere(ring, 'TTL', -1);
+      });
+    }
   }
+});
+
+describe('a stream that one side of a split has deleted', () => {
+  it('is gone though the other side has given it an expiry', async () => {
+    const ring = await afterSplit('DEL KEY', 'EXPIRE KEY 5000', ['XADD', '*']);
+    await expectEverywhere(ring, 'EXISTS', 0);
+  });
+});
+
+describe('a string that is written over a hash by an owner that has just come back', () => {
+  it('replaces the fields that this owner has missed, with R = W = 1 too', async () => {
+    const directives = { quorum: '3 1 1', 'hint-quota-bytes': '0' };
+    const ring = await new SimRing(84, { nodes: 3, directives }).found();
+    const many = Array.from({ length: 20 }, (_, at) => `key${at}`);
+    for (const key of many) await ring.run(0, 'HSET', key, 'old', 1);
+    await ring.time.advance(500);
+    await ring.time.run(ring.stop(1));
+    for (const key of many) await ring.run(0, 'HSET', key, 'missed', 1);
+    await ring.time.run(ring.start(1));
+    const session = ring.session(1);
+    await ring.time.run(Promise.all(many.map((key) => ring.begin(1, session, 'SET', key, 'new'))));
+    await ring.time.advance(healedMs);
+    for (const key of many) expect(await ring.run(0, 'GET', key), key).to.equal('new');
+  });
 });
 
 describe('a string that is written over a hash while two of its owners are down', () => {

@@ -239,15 +239,21 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /**
-   * A plain write goes on with what this node knows if too few owners answer. If it were refused, a
-   * fallback would take it, which knows none of the elements.
+   * Elements that a write has not seen would outlast it. So where R owners may miss an acknowledged
+   * one, more are asked if they are there. A plain write goes on even if fewer than R answer: else
+   * a fallback would take it, which knows none of the elements.
    */
   async #confirmElements(r: number): Promise<void> {
-    try {
-      await this.#tools.elements.confirm(this.#place, r);
-    } catch (error) {
-      const areTooFew = error instanceof RedisError && error.message !== ceased;
-      if (!areTooFew || this.#plan.isPlain !== true) throw error;
+    const { elements, parts } = this.#tools;
+    const { n, w } = parts.settings().quorum(this.#place.db);
+    for (let count = Math.max(r, n - w + 1); count > 0; count -= 1) {
+      try {
+        await elements.confirm(this.#place, count, parts.ring.self, Math.min(count, r));
+        return;
+      } catch (error) {
+        const areTooFew = error instanceof RedisError && error.message !== ceased;
+        if (!areTooFew || (count <= r && this.#plan.isPlain !== true)) throw error;
+      }
     }
   }
 
