@@ -2,9 +2,9 @@
  * The data as a unit of work sees them: what is stored, with the unit's own changes. It answers in
  * the turn in which it is asked, so the handlers of commands work on it as on any coordinator.
  *
- * A key that is not in memory is noted in `missing`, and the run is void. It goes on for a while as
- * if there were no such key, to learn what else it is going to need: a script with a hundred keys
- * then runs twice, and not a hundred times.
+ * A key that is not in memory is noted in `missing`, and the run is void. It goes on for a while on
+ * a guess of the key, to learn what else it is going to need: a script with a hundred keys then
+ * runs twice, and not a hundred times.
  */
 import { borrowedBytesMax, copied, sameBytes } from '../base/bytes.ts';
 import type { Later } from '../base/later.ts';

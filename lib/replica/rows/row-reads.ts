@@ -31,9 +31,9 @@ function passCorrupt(error: unknown): 'corrupt' {
 }
 
 /**
- * Reads the row of an element that a unit has come upon, in the same turn, from a slow disk too: a
- * unit that changes many would run again for each that is late. Its key has been read before, and
- * lies beside it. Empty: there is none; undefined: the storage is being opened, or it is corrupt.
+ * Reads a row that a unit has come upon, in the same turn, from a slow disk too: a unit that uses
+ * many would run again for each that is late. Empty: there is none; undefined: the storage is being
+ * opened, or it is corrupt.
  */
 export function readNow(store: Store, { storageKey }: Place): Buffer | undefined {
   try {
