@@ -1,10 +1,12 @@
 /**
  * What nodes tell each other of parcels (parcels.ts).
  *
- *   label        number u48 | storage key of a key that it was taken from
- *   delivered    number u48, for each
- *   commitTaken  number u48 | length of what was taken, varint | what was taken | as `commit`
- *     taken      storage key | u8 kind | varint count | (name, value) each, for each key
+ *   label          number u48 | storage key of a key that it was taken from
+ *   delivered      number u48, for each
+ *   commitTaken    parcel | as `commit`
+ *   commitParcels  varint count | parcel, each | as `commit`
+ *     parcel       number u48 | length of what was taken, varint | what was taken
+ *     taken        storage key | u8 kind | varint count | (name, value) each, for each key
  *
  * Storage keys, names and values have their length before them.
  */
@@ -13,6 +15,7 @@ import { ByteWriter } from '../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { type Place, readPlace } from '../records/place.ts';
 import { elementKindOf, elementKinds } from '../storage/element-keys.ts';
+import { unitKinds } from './peer-kinds.ts';
 import type { Taken } from './unit.ts';
 
 const usualBytes = 256;
@@ -47,8 +50,18 @@ export interface NumberedTaken {
   readonly taken: readonly Taken[];
 }
 
-export function encodeCommitTaken({ number, taken }: NumberedTaken, commit: Buffer): Buffer {
-  return new ByteWriter(usualBytes).u48(number).text(encodeTaken(taken)).bytes(commit).done();
+/** The message that brings these parcels with a commit. */
+export function commitWith(
+  parcels: readonly NumberedTaken[],
+  commit: Buffer,
+): { readonly kind: number; readonly body: Buffer } {
+  if (parcels.length === 0) return { kind: unitKinds.commit, body: commit };
+  const areSeveral = parcels.length > 1;
+  const writer = new ByteWriter(usualBytes);
+  if (areSeveral) writer.varint(parcels.length);
+  for (const { number, taken } of parcels) writer.u48(number).text(encodeTaken(taken));
+  const kind = areSeveral ? unitKinds.commitParcels : unitKinds.commitTaken;
+  return { kind, body: writer.bytes(commit).done() };
 }
 
 export function encodeTaken(taken: readonly Taken[]): Buffer {
@@ -61,11 +74,18 @@ export function encodeTaken(taken: readonly Taken[]): Buffer {
 }
 
 /** `commit` is a view of `body`. */
-export function decodeCommitTaken(body: Buffer): NumberedTaken & { readonly commit: Buffer } {
+export function decodeCommitWith(
+  kind: number,
+  body: Buffer,
+): { readonly parcels: readonly NumberedTaken[]; readonly commit: Buffer } {
   const reader = new ByteReader('a commit of what was taken', body);
-  const number = reader.u48();
-  const bytes = reader.bytes(reader.varint());
-  return { number, taken: decodeTaken(bytes), commit: reader.rest() };
+  const count = kind === unitKinds.commitParcels ? reader.varint() : 1;
+  reader.need(count);
+  const parcels = Array.from({ length: count }, () => ({
+    number: reader.u48(),
+    taken: decodeTaken(reader.bytes(reader.varint())),
+  }));
+  return { parcels, commit: reader.rest() };
 }
 
 export function decodeTaken(bytes: Buffer): readonly Taken[] {

@@ -19,14 +19,8 @@ import type { Stamp } from '../causal/record.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import type { Place } from '../records/place.ts';
-import {
-  decodeLabel,
-  encodeCommitTaken,
-  encodeLabel,
-  type NumberedTaken,
-} from './parcel-messages.ts';
+import { commitWith, decodeLabel, encodeLabel, type NumberedTaken } from './parcel-messages.ts';
 import { ParcelNews } from './parcel-news.ts';
-import { unitKinds } from './peer-kinds.ts';
 import { StoredParcels } from './stored-parcels.ts';
 import type { Parcel, Taken, Unit, Units } from './unit.ts';
 import { encodeCommit } from './unit-messages.ts';
@@ -223,9 +217,9 @@ export class Parcels {
   /** The key has got other owners, which alone can put it back, or know that it is delivered. */
   #handOn(number: number, kept: Contents, { slot }: Place): void {
     const { ring, settings, transport } = this.#parts;
-    const body = encodeCommitTaken({ number, taken: kept.taken }, encodeCommit(0, []));
+    const { kind, body } = commitWith([{ number, taken: kept.taken }], encodeCommit(0, []));
     const send = (owner: number): PromiseLike<Buffer> =>
-      transport.call(ring.idOf(owner), unitKinds.commitTaken, body, settings().timeoutMs);
+      transport.call(ring.idOf(owner), kind, body, settings().timeoutMs);
     Promise.any(ring.ownersOf(slot).map(send)).then(
       () => this.#stored.remove(number),
       () => this.#keep(number, kept),

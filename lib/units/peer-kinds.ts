@@ -26,4 +26,6 @@ export const unitKinds = {
   delivered: 71,
   /** I still need the keys that you have lent me. */
   renew: 72,
+  /** As `commitTaken`, for several units of one turn. */
+  commitParcels: 73,
 } as const;

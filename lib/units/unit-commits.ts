@@ -168,12 +168,13 @@ export class UnitCommits {
     const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
     life.parcel = parcel?.sent;
     if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, life);
-    const plan = { loan, owners, w: wanted, parcel };
-    if (this.#unsent?.takes(plan, records) === false) this.#send();
+    const plan = { loan, owners, w: wanted };
+    const share = { records, parcel };
+    if (this.#unsent?.takes(plan, share) === false) this.#send();
     const delivery = this.#unsent ?? new UnitDelivery(this.#parts, plan);
     this.#unsent = delivery;
     life.delivery = delivery;
-    delivery.add(records);
+    delivery.add(share);
     this.#note(changed, delivery.outcome);
     listenTo(replica.drafts.commit(changed), delivery);
     return delivery.outcome;

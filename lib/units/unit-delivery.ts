@@ -24,8 +24,7 @@ import {
 } from '../coordinator/writes/replication.ts';
 import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
-import { encodeCommitTaken, type NumberedTaken } from './parcel-messages.ts';
-import { unitKinds } from './peer-kinds.ts';
+import { commitWith, type NumberedTaken } from './parcel-messages.ts';
 import { encodeCommit, type UnitRecord } from './unit-messages.ts';
 
 type DeliveryParts = ReplicationParts & Pick<Parts, 'deadline'>;
@@ -36,11 +35,16 @@ export interface DeliveryPlan {
   readonly owners: readonly number[];
   /** If there are fewer owners, all of them are needed. */
   readonly w: number;
-  /** Goes with them, if that is all that the unit has done. */
-  readonly parcel?: NumberedTaken | undefined;
 }
 
-/** Units share a delivery up to so many bytes of keys and records. */
+/** What one unit sends. */
+export interface Share {
+  readonly records: readonly UnitRecord[];
+  /** What it has taken for its client, if that is all that it has done. */
+  readonly parcel: NumberedTaken | undefined;
+}
+
+/** Units share a delivery up to so many bytes of keys, records and parcels. */
 const sharedBytesMax = 64 * 1024;
 
 /** Told of this node's own commit of each unit: with all of them it is one of the W. */
@@ -56,6 +60,7 @@ export class UnitDelivery implements Waiter {
   readonly #holders: number[] = [];
   /** By the id of their place, in the order of their last writes. */
   readonly #records = new Map<string, UnitRecord>();
+  readonly #parcels: NumberedTaken[] = [];
   #bytes = 0;
   #unitCount = 0;
   /** Units whose commit at this node is not over, and one more until the start. */
@@ -73,20 +78,22 @@ export class UnitDelivery implements Waiter {
     this.#startedAtMs = parts.system.clock.monotonicMs();
   }
 
-  /** Whether a unit with this plan and these records may be added. */
-  takes({ loan, owners, w, parcel }: DeliveryPlan, records: readonly UnitRecord[]): boolean {
+  /** Whether a unit with this plan may be added. */
+  takes({ loan, owners, w }: DeliveryPlan, share: Share): boolean {
     const own = this.#plan;
     const goesAlike = loan === own.loan && w === own.w && isSameSet(owners, own.owners);
-    const isPlain = parcel === undefined && own.parcel === undefined;
-    return goesAlike && isPlain && this.#bytes + bytesOf(records) <= sharedBytesMax;
+    const isSecondParcel = share.parcel !== undefined && this.#parcels.length > 0;
+    if (isSecondParcel && !this.#parts.ring.allCan('shared-parcels')) return false;
+    return goesAlike && this.#bytes + bytesOf(share) <= sharedBytesMax;
   }
 
   /** Adds a unit, before the start. */
-  add(records: readonly UnitRecord[]): void {
+  add(share: Share): void {
     this.#unitCount += 1;
     this.#ownLeft += 1;
-    this.#bytes += bytesOf(records);
-    for (const record of records) {
+    this.#bytes += bytesOf(share);
+    if (share.parcel !== undefined) this.#parcels.push(share.parcel);
+    for (const record of share.records) {
       const { id } = record.head.place;
       const earlier = this.#records.get(id);
       if (earlier !== undefined) this.#records.delete(id);
@@ -96,10 +103,8 @@ export class UnitDelivery implements Waiter {
 
   start(): void {
     const { ring, transport } = this.#parts;
-    const { loan, owners, parcel } = this.#plan;
-    const commit = encodeCommit(loan, this.#records.values());
-    const kind = parcel === undefined ? unitKinds.commit : unitKinds.commitTaken;
-    const body = parcel === undefined ? commit : encodeCommitTaken(parcel, commit);
+    const { loan, owners } = this.#plan;
+    const { kind, body } = commitWith(this.#parcels, encodeCommit(loan, this.#records.values()));
     const deadline = atDeadline(this.#parts, body.length, () => this.#fail());
     const over = (): void => deadline.cancel();
     this.outcome.listen(over, over);
@@ -214,9 +219,12 @@ export class UnitDelivery implements Waiter {
   }
 }
 
-function bytesOf(records: readonly UnitRecord[]): number {
+function bytesOf({ records, parcel }: Share): number {
   let bytes = 0;
   for (const { head, record } of records) bytes += head.place.storageKey.length + record.length;
+  for (const { elements } of parcel?.taken ?? []) {
+    for (const { name, value } of elements) bytes += name.length + value.length;
+  }
   return bytes;
 }
 

@@ -14,7 +14,7 @@ import type { Pending } from '../replica/rows/overlay.ts';
 import type { PeerId } from '../transport/transport.ts';
 import type { KeyWaits } from './key-waits.ts';
 import { Lender, type LoanPorts } from './loans.ts';
-import { decodeCommitTaken, decodeDelivered } from './parcel-messages.ts';
+import { decodeCommitWith, decodeDelivered } from './parcel-messages.ts';
 import type { Parcels } from './parcels.ts';
 import { unitKinds } from './peer-kinds.ts';
 import { decodeCommit, decodeLend, decodeLoan, encodeWaited } from './unit-messages.ts';
@@ -103,13 +103,15 @@ export class UnitService {
   #keepParcels(): void {
     const { transport } = this.#parts;
     const { parcels, refuse } = this.#ports;
-    transport.handle(unitKinds.commitTaken, ({ from, body }) => {
-      refuse(from, 'keep');
-      const { number, taken, commit } = decodeCommitTaken(copied(body));
-      const stored = this.#store(from, commit);
-      parcels.keep(number, taken);
-      return stored;
-    });
+    for (const kind of [unitKinds.commitTaken, unitKinds.commitParcels]) {
+      transport.handle(kind, ({ from, body }) => {
+        refuse(from, 'keep');
+        const sent = decodeCommitWith(kind, copied(body));
+        const stored = this.#store(from, sent.commit);
+        for (const { number, taken } of sent.parcels) parcels.keep(number, taken);
+        return stored;
+      });
+    }
     transport.handle(unitKinds.delivered, ({ from, body }) => {
       refuse(from, 'keep');
       return after(parcels.hearDelivered(decodeDelivered(body)), () => emptyBytes);

@@ -141,6 +141,24 @@ describe('an element on its way to its client', () => {
     expect(await ring.run(first, 'LLEN', 'queue')).to.equal(0);
   });
 
+  it('goes back with all that were taken in its turn, when their first owner is gone', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    const jobs = Array.from({ length: 10 }, (_, at) => `job${at}`);
+    await ring.run(other, 'RPUSH', 'queue', ...jobs, 'last');
+    const pops = jobs.map(() => {
+      const session = ring.session(first);
+      session.parcels = [];
+      return ring.begin(first, session, 'LPOP', 'queue');
+    });
+    expect(await ring.time.run(Promise.all(pops))).to.deep.equal(jobs);
+    ring.crash(first, 'process');
+    await ring.time.advance(backMs);
+    expect(await ring.run(other, 'LPOP', 'queue', 20)).to.deep.equal([...jobs, 'last']);
+    await ring.time.run(ring.start(first));
+    await ring.time.advance(backMs);
+  });
+
   it('does not go back into a database that was flushed since', async () => {
     await ring.run(0, 'RPUSH', 'queue', 'job');
     const session = ring.session(0);

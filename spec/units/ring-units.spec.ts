@@ -6,6 +6,7 @@ import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../lib/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../lib/coordinator/reads/element-reads.ts';
 import type { Place } from '../../lib/records/place.ts';
+import { decodeCommitWith } from '../../lib/units/parcel-messages.ts';
 import { Parcels } from '../../lib/units/parcels.ts';
 import { unitKinds } from '../../lib/units/peer-kinds.ts';
 import { RingUnits } from '../../lib/units/ring-units.ts';
@@ -222,6 +223,38 @@ describe('a unit of work in a ring', () => {
     expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
     await appendAll(['x'.repeat(40_000), 'y', 'z']);
     expect(recordCounts).to.deep.equal([1, 1, 1]);
+    await world.end();
+  });
+
+  it('shares that message also if it has taken something for its client', async () => {
+    const world = await SmallWorld.of(1, 'abc');
+    const { decides } = placeOf(world);
+    serveAt(world);
+    const nodes = [...world.nodes.values()];
+    const units = unitsOf(nodes.find(decides) as SmallNode);
+    const { handlers } = nodes.find((node) => !decides(node)) as SmallNode;
+    const messages: string[] = [];
+    for (const kind of [unitKinds.commitTaken, unitKinds.commitParcels]) {
+      handlers.set(kind, ({ body }) => {
+        const taken = decodeCommitWith(kind, body).parcels.flatMap((parcel) => parcel.taken);
+        messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
+        return Buffer.alloc(0);
+      });
+    }
+    const needs = { keys: [{ db: 0, key }], r: 1, recipient: { expects: () => {} } };
+    const names = [...'abcdef'];
+    const filled = units.run(needs, (unit) => {
+      for (const name of names) unit.elements(0, key, 'set').set(name, '');
+    });
+    await world.time.run(Promise.resolve(filled));
+    const pops = names.map((name) =>
+      units.run(needs, (unit) => {
+        const members = unit.elements(0, key, 'set');
+        members.take([{ name, value: '', hash: 0 }], () => members.delete(name));
+      }),
+    );
+    await world.time.run(Promise.all(pops));
+    expect(messages, 'the first has a turn of its own').to.deep.equal(['a', 'bcdef']);
     await world.end();
   });
 

@@ -41,6 +41,7 @@ const capabilities = [
   'users',
   'stretches',
   'cursors',
+  'shared-parcels',
 ] as const;
 export type Capability = (typeof capabilities)[number];
 
