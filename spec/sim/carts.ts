@@ -10,26 +10,16 @@
  *   C2  all nodes answer the same, and HLEN is what can be read
  *   C6  a new time to live removes nothing
  */
-import { type Errands, type Findings, runErrands } from './errands.ts';
+import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
-
-/**
- * Of values that two sides have set the one with the higher stamp counts, and a node that was
- * killed begins anew with stamps that are so far ahead.
- */
-const aheadMs = 10_000;
-
-/** In which a key agrees with elements that two sides have changed. */
-const tidyMs = 15_000;
 
 /** In which a ring forgets what was removed. */
 const forgetMs = 200_000;
 /** Longer than any run. */
 const ttlSeconds = '100000';
 
-const troubles = ['cut', 'cut', 'cut', 'crash', 'pause', 'damage', 'join', 'leave'] as const;
 const keys = ['cart', 'basket'];
 const fields = ['a', 'b', 'c', 'd'];
 
@@ -52,49 +42,35 @@ interface Removal {
   shown: readonly string[];
 }
 
-/** In every other ring a single owner may write, so that both sides of a split do. */
 export function simulateCarts(seed: number): Promise<Outcome> {
-  const kind = seed % 2 === 0 ? { members: 4, quorum: '3 1 1' } : { members: 3 };
   const play = async (errands: Errands, random: SeededRandom): Promise<Findings> => {
-    const shopping = new Shopping(errands, random, kind.members);
+    const shopping = new Shopping(errands, random);
     await shopping.run();
     return { failures: await shopping.judge(), counts: new Map([['carts', 1]]) };
   };
-  return runErrands(seed, 'carts', play, kind);
+  return runErrands(seed, 'carts', play, splitRing(seed));
 }
 
 class Shopping {
   readonly #errands: Errands;
   readonly #ring: SimRing;
   readonly #random: SeededRandom;
-  readonly #members: number;
   readonly #additions: Addition[] = [];
   readonly #removals: Removal[] = [];
   #values = 0;
 
-  constructor(errands: Errands, random: SeededRandom, members: number) {
-    this.#members = members;
+  constructor(errands: Errands, random: SeededRandom) {
     this.#errands = errands;
     this.#ring = errands.ring;
     this.#random = random;
   }
 
   async run(): Promise<void> {
-    await this.#visit();
+    const shop = (node: number, count: number): Promise<void> => this.#shop(node, count);
+    await this.#errands.amidTrouble(this.#random, shop);
     if (!this.#random.chance(0.03)) return;
     await this.#ring.time.advance(forgetMs);
-    await this.#visit();
-  }
-
-  async #visit(): Promise<void> {
-    const random = this.#random;
-    const clients = Array.from({ length: random.between(3, 6) }, (_, at) => at % this.#members);
-    const lasting = Promise.all(clients.map((node) => this.#shop(node, random.between(4, 14))));
-    for (let trouble = random.below(5); trouble > 0; trouble -= 1) {
-      await this.#ring.time.advance(random.between(50, 1500));
-      this.#trouble();
-    }
-    await this.#ring.time.run(lasting);
+    await this.#errands.amidTrouble(this.#random, shop);
   }
 
   /** What has become of everything once the ring has healed. */
@@ -129,7 +105,7 @@ class Shopping {
       const addedMs = this.#additions.find((added) => added.value === value)?.untilMs ?? never;
       const by = removals.find((removal) => {
         const covers = (removal.field ?? field) === field && removal.untilMs !== never;
-        const isAfter = this.#doQuorumsOverlap && covers && removal.fromMs > addedMs;
+        const isAfter = this.#errands.doQuorumsOverlap && covers && removal.fromMs > addedMs;
         return isAfter || removal.shown.includes(value);
       });
       if (by !== undefined) failures.push(`C1: ${key}.${field}=${value} is back; ${storyOf(by)}`);
@@ -137,7 +113,7 @@ class Shopping {
     for (const added of this.#additions) {
       const now = there.get(added.field);
       if (added.key !== key || !added.isAcknowledged || now === added.value) continue;
-      const sinceMs = added.fromMs - (this.#doQuorumsOverlap ? 0 : aheadMs);
+      const sinceMs = added.fromMs - (this.#errands.doQuorumsOverlap ? 0 : aheadMs);
       const isReplaced = this.#additions.some(
         ({ value, untilMs }) => value === now && untilMs > sinceMs,
       );
@@ -149,30 +125,6 @@ class Shopping {
       failures.push(`C1: lost ${storyOf(added)}, now ${other && storyOf(other)}`);
     }
     return failures;
-  }
-
-  /** Whether every read meets every acknowledged write. */
-  get #doQuorumsOverlap(): boolean {
-    return this.#members === 3 && !this.#errands.hasLostRows;
-  }
-
-  /** Something that lasts for a while. */
-  #trouble(): void {
-    const random = this.#random;
-    const node = random.below(this.#members);
-    const forMs = random.between(50, 4000);
-    const kind = random.pick(troubles);
-    const { isUp, paused } = this.#ring.at(node);
-    if (kind === 'cut') this.#errands.cutOff(this.#sideOf(node), forMs);
-    else if (kind === 'join') this.#errands.join();
-    else if (!isUp || paused) return;
-    else if (kind === 'damage') this.#errands.damage(node, forMs, random);
-    else this.#errands[kind](node, forMs);
-  }
-
-  /** The node alone, or half of four. */
-  #sideOf(node: number): readonly number[] {
-    return this.#members === 4 ? [node, (node + 1) % this.#members] : [node];
   }
 
   async #shop(node: number, count: number): Promise<void> {

@@ -144,4 +144,28 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'C12',
+    why: 'a string is deleted with the empty collection that an expiry has left beside it',
+    only: 'overwrites',
+    edits: [
+      {
+        file: 'lib/units/reconciling.ts',
+        find: '    if (visible(others, nowMs) !== undefined) return others;\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'C13',
+    why: 'a string hides elements that it has not seen',
+    only: 'overwrites',
+    edits: [
+      {
+        file: 'lib/units/reconciling.ts',
+        find: 'if (kind === 0 || compareVersions(',
+        replace: 'if (kind >= 0 || compareVersions(',
+      },
+    ],
+  },
 ];

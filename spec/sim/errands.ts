@@ -17,6 +17,17 @@ const patienceMs = 8000;
 const goneMs = 20;
 const healMs = 130_000;
 
+/**
+ * Of values that two sides have set the one with the higher stamp counts, and a node that was
+ * killed begins anew with stamps that are so far ahead.
+ */
+export const aheadMs = 10_000;
+
+/** In which a key agrees with elements that two sides have changed. */
+export const tidyMs = 15_000;
+
+const troubles = ['cut', 'cut', 'cut', 'crash', 'pause', 'damage', 'join', 'leave'] as const;
+
 /** What is sent over one connection may be told long before what was sent over another. */
 function unsteadyMs(random: Random): number {
   const most = random.below(5) === 0 ? 8000 : 400;
@@ -33,6 +44,11 @@ type Play = (errands: Errands, random: SeededRandom) => Promise<Findings>;
 export interface RingKind {
   readonly members?: number;
   readonly quorum?: string;
+}
+
+/** In every other ring a single owner may write, so that both sides of a split do. */
+export function splitRing(seed: number): RingKind {
+  return seed % 2 === 0 ? { members: 4, quorum: '3 1 1' } : {};
 }
 
 /** `name` of the kind of run: its plans have a chance of their own. */
@@ -59,7 +75,7 @@ export async function runErrands(
   const startedMs = ring.time.nowMs;
   try {
     await ring.found();
-    const errands = new Errands(ring);
+    const errands = new Errands(ring, members);
     const found = await play(errands, random);
     failures.push(...found.failures);
     counts = new Map([...found.counts, ...errands.counts]);
@@ -83,16 +99,52 @@ export class Errands {
   readonly ring: SimRing;
   /** Of the rare troubles. */
   readonly counts = new Map<string, number>();
+  /** At the beginning. */
+  readonly #members: number;
   /** The node whose disk loses rows: with a second one, a record might lose all its copies. */
   #damaged: number | undefined;
   #isChanged = false;
 
-  constructor(ring: SimRing) {
+  constructor(ring: SimRing, members: number) {
     this.ring = ring;
+    this.#members = members;
   }
 
-  get hasLostRows(): boolean {
-    return this.#damaged !== undefined;
+  /** Whether every read in a `splitRing` meets every acknowledged write. */
+  get doQuorumsOverlap(): boolean {
+    return this.#members === nodes && this.#damaged === undefined;
+  }
+
+  /** Some clients, each with a node and a count of errands, and up to four troubles meanwhile. */
+  async amidTrouble(
+    random: SeededRandom,
+    client: (node: number, count: number) => Promise<void>,
+  ): Promise<void> {
+    const clients = Array.from({ length: random.between(3, 6) }, (_, at) => at % this.#members);
+    const lasting = Promise.all(clients.map((node) => client(node, random.between(4, 14))));
+    for (let trouble = random.below(5); trouble > 0; trouble -= 1) {
+      await this.ring.time.advance(random.between(50, 1500));
+      this.#trouble(random);
+    }
+    await this.ring.time.run(lasting);
+  }
+
+  /** Something that lasts for a while. */
+  #trouble(random: SeededRandom): void {
+    const node = random.below(this.#members);
+    const forMs = random.between(50, 4000);
+    const kind = random.pick(troubles);
+    const { isUp, paused } = this.ring.at(node);
+    if (kind === 'cut') this.cutOff(this.#sideOf(node), forMs);
+    else if (kind === 'join') this.join();
+    else if (!isUp || paused) return;
+    else if (kind === 'damage') this.damage(node, forMs, random);
+    else this[kind](node, forMs);
+  }
+
+  /** The node alone, or half of four. */
+  #sideOf(node: number): readonly number[] {
+    return this.#members === 4 ? [node, (node + 1) % this.#members] : [node];
   }
 
   sleep(ms: number): Promise<undefined> {

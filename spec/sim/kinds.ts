@@ -3,6 +3,7 @@ import { simulateAmnesia } from './amnesia.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateLinear } from './linear.ts';
 import { linearPlanOf, type Trouble, troubleOf, troubles } from './linear-plan.ts';
+import { simulateOverwrites } from './overwrites.ts';
 import { planOf } from './plan.ts';
 import { simulateQueues } from './queues.ts';
 import { changesRing } from './ring-changes.ts';
@@ -16,6 +17,7 @@ type LinearKind = 'linear' | `linear-${Trouble}`;
 const errands = {
   amnesia: simulateAmnesia,
   carts: simulateCarts,
+  overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,
   transfers: simulateTransfers,

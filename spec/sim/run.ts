@@ -8,10 +8,11 @@
  *   --shrink       the smallest plan that fails as this seed does, as a table; --json prints it
  *   --mutant NAME  over code with this fault planted (mutants.ts)
  *   --only KIND    plans of one size (sizes.ts): small, usual, large, swinging, patient; or changing:
- *                  those that change the ring; or amnesia, carts, queues, sessions or transfers,
- *                  whose clients go about their errands (errands.ts); or linear: plans of their own
- *                  (linear-plan.ts), which ask whether the ring answers as one Redis would, and of
- *                  these with one trouble alone linear-healthy, -crowd, -pauses, -restarts, -clocks
+ *                  those that change the ring; or amnesia, carts, overwrites, queues, sessions or
+ *                  transfers, whose clients go about their errands (errands.ts); or linear: plans
+ *                  of their own (linear-plan.ts), which ask whether the ring answers as one Redis
+ *                  would, and of these with one trouble alone linear-healthy, -crowd, -pauses,
+ *                  -restarts, -clocks
  *   --mutants      each mutant until it is found, as `npm run mutants` does; fails if one is not
  *                  found within its budget of runs (mutants.ts); with --mutant A,B only these
  *

@@ -42,6 +42,7 @@ describe('runs of the simulated ring', () => {
 
   for (const [only, runs, rule] of [
     ['carts', 12, 'lose nothing from carts, and bring nothing back'],
+    ['overwrites', 8, 'lose nothing from keys that hold strings and collections in turn'],
     ['amnesia', 8, 'let a node that has lost fields delete only those that it shows'],
     ['transfers', 8, 'show transactions and scripts as a whole, or not at all'],
   ] as const) {

@@ -1,0 +1,180 @@
+/**
+ * Keys that hold strings and collections in turn: clients add elements and remove them, write
+ * strings over them, delete the keys and set their expiries, while the ring has the troubles of
+ * carts.ts. Each value is written once, so the end tells what has become of it:
+ *
+ *   C1  an acknowledged value is gone only by a write that began after it or ran beside it; where
+ *       quorums overlap, none is left that was acknowledged before a SET, a DEL or its removal
+ *   C2  all nodes answer the same, and TYPE is that of what can be read
+ *   C6  a string may be hidden by a collection; a new time to live removes nothing
+ */
+import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
+import type { SeededRandom } from './seeded-random.ts';
+import type { Outcome } from './simulate.ts';
+
+/** Longer than any run. */
+const ttlSeconds = '100000';
+const never = Number.POSITIVE_INFINITY;
+
+interface Key {
+  readonly name: string;
+  /** Of its collections, as TYPE answers it. */
+  readonly type: string;
+  readonly read: readonly string[];
+  add(value: string): readonly string[];
+  remove(value: string): readonly string[];
+}
+
+const hash = (name: string): Key => ({
+  ...{ name, type: '+hash', read: ['HKEYS', name] },
+  add: (value) => ['HSET', name, value, ''],
+  remove: (value) => ['HDEL', name, value],
+});
+
+const list = (name: string): Key => ({
+  ...{ name, type: '+list', read: ['LRANGE', name, '0', '-1'] },
+  add: (value) => ['RPUSH', name, value],
+  remove: (value) => ['LREM', name, '0', value],
+});
+
+/** So many that the last write of some falls into a split: later ones would excuse its loss. */
+const keys = [...[...'abcde'].map(hash), ...[...'fghij'].map(list)];
+
+interface Write {
+  readonly key: string;
+  readonly verb: 'add' | 'remove' | 'SET' | 'DEL';
+  readonly value: string;
+  readonly fromMs: number;
+  /** When it was acknowledged. */
+  untilMs: number;
+}
+
+interface Shown {
+  readonly type: unknown;
+  readonly text: unknown;
+  readonly elements: unknown;
+}
+
+export function simulateOverwrites(seed: number): Promise<Outcome> {
+  const play = async (errands: Errands, random: SeededRandom): Promise<Findings> => {
+    const writers = new Writers(errands, random);
+    await errands.ring.time.run(writers.fill());
+    await errands.amidTrouble(random, (node, count) => writers.write(node, count));
+    return { failures: await writers.judge(), counts: new Map([['overwrites', 1]]) };
+  };
+  return runErrands(seed, 'overwrites', play, splitRing(seed));
+}
+
+class Writers {
+  readonly #errands: Errands;
+  readonly #random: SeededRandom;
+  readonly #writes: Write[] = [];
+  #values = 0;
+
+  constructor(errands: Errands, random: SeededRandom) {
+    this.#errands = errands;
+    this.#random = random;
+  }
+
+  async fill(): Promise<void> {
+    for (const key of keys) await this.#send(0, key, 'add');
+  }
+
+  async write(node: number, count: number): Promise<void> {
+    const random = this.#random;
+    for (let left = count; left > 0; left -= 1) {
+      await this.#errands.sleep(random.below(400));
+      await this.#errands.untilUp(node);
+      await this.#errands.ask(node, [['EXPIRE', random.pick(keys).name, ttlSeconds]]);
+      const verb = random.pick(['add', 'add', 'add', 'remove', 'SET', 'SET', 'DEL'] as const);
+      await this.#send(node, random.pick(keys), verb);
+    }
+  }
+
+  async #send(node: number, key: Key, verb: Write['verb']): Promise<void> {
+    const { name } = key;
+    this.#values += 1;
+    const last = this.#writes.findLast((one) => one.key === name && one.verb === 'add');
+    const value = verb === 'remove' ? (last?.value ?? '') : `v${this.#values}`;
+    const fromMs = this.#errands.ring.time.nowMs;
+    const write: Write = { key: name, verb, value, fromMs, untilMs: never };
+    this.#writes.push(write);
+    const plain = { SET: [verb, name, value], DEL: [verb, name] };
+    const words = verb === 'add' || verb === 'remove' ? key[verb](value) : plain[verb];
+    const [reply] = await this.#errands.ask(node, [words]);
+    if (isWrongType(reply)) this.#writes.splice(this.#writes.indexOf(write), 1);
+    if (typeof reply === 'number' || reply === '+OK') write.untilMs = this.#errands.ring.time.nowMs;
+  }
+
+  async judge(): Promise<string[]> {
+    const ask = (node: number): Promise<string> => this.#answer(node);
+    await this.#errands.settled(ask);
+    await this.#errands.ring.time.advance(tidyMs);
+    const answer = await this.#errands.settled(ask);
+    if (answer === undefined) return ['C2: nodes differ'];
+    const shown = JSON.parse(answer) as readonly Shown[];
+    return keys.flatMap((key, at) => this.#judgeKey(key, shown[at] as Shown));
+  }
+
+  async #answer(node: number): Promise<string> {
+    const shown: Shown[] = [];
+    for (const { name, read } of keys) {
+      const looks = [['TYPE', name], ['GET', name], read];
+      const [type, text, elements] = await this.#errands.ask(node, looks);
+      shown.push({ type, text, elements });
+    }
+    return JSON.stringify(shown);
+  }
+
+  #judgeKey(key: Key, shown: Shown): string[] {
+    const there = valuesOf(key, shown);
+    if (there === undefined) return [`C2: ${key.name} answers ${JSON.stringify(shown)}`];
+    const writes = this.#writes.filter((write) => write.key === key.name);
+    const failures: string[] = [];
+    for (const write of writes.filter(({ verb }) => verb === 'add' || verb === 'SET')) {
+      const others = writes.filter((other) => other !== write);
+      if (there.includes(write.value)) {
+        const by = this.#errands.doQuorumsOverlap && others.find((one) => mustCover(one, write));
+        if (by) failures.push(`C1: ${JSON.stringify(write)} is back; ${JSON.stringify(by)}`);
+        continue;
+      }
+      const isHidden = write.verb === 'SET' && shown.type === key.type;
+      if (write.untilMs === never || isHidden) continue;
+      if (!others.some((one) => mayCover(one, write))) {
+        failures.push(`C1: lost ${JSON.stringify(write)}, now ${JSON.stringify(shown)}`);
+      }
+    }
+    return failures;
+  }
+}
+
+/** undefined: the answers contradict each other. */
+function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[] | undefined {
+  if (!Array.isArray(elements)) {
+    return type === '+string' && isWrongType(elements) && !isWrongType(text) ? [text] : undefined;
+  }
+  if (elements.length === 0) return type === '+none' && text === null ? [] : undefined;
+  return type === key.type && isWrongType(text) ? elements : undefined;
+}
+
+/** Of two strings beside each other the one with the higher stamp shows. */
+function slackMs(one: Write, other: Write): number {
+  return one.verb === 'SET' && other.verb === 'SET' ? aheadMs : 0;
+}
+
+/** The removal of its last element ends a key, with a string that the collection has hidden. */
+function mayCover(later: Write, write: Write): boolean {
+  const isOfOther = later.verb === 'remove' && write.verb === 'add' && later.value !== write.value;
+  if (later.verb === 'add' || isOfOther) return false;
+  return later.untilMs > write.fromMs - slackMs(later, write);
+}
+
+function mustCover(later: Write, write: Write): boolean {
+  const isOfOther = later.verb === 'remove' && later.value !== write.value;
+  if (later.verb === 'add' || isOfOther || later.untilMs === never) return false;
+  return later.fromMs > write.untilMs + slackMs(later, write);
+}
+
+function isWrongType(reply: unknown): boolean {
+  return `${reply}`.startsWith('-WRONGTYPE');
+}
