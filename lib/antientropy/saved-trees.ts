@@ -3,8 +3,10 @@
  * everything to know them. They are stored with the sums of all records (storage/batch-row.ts) and
  * used only if the data still has these sums.
  *
- *   file = a sealed row: u8 version 1 | count i48 | low i32 | high i32
+ *   file = a sealed row: u8 version 2 | count i48 | low i32 | high i32
  *          | u8 databases | for each: u8 database | its leaves, i32 little-endian
+ *
+ * Version 1 is the same but for the hashes of crates, so it serves where there are none.
  */
 import { StoreError } from '../base/errors.ts';
 import type { Log } from '../runtime/ports.ts';
@@ -15,7 +17,8 @@ import type { HashTrees } from './hash-trees.ts';
 import { leafCount } from './leaves.ts';
 
 const fileName = 'hash-trees';
-const version = 1;
+const version = 2;
+const versionWithoutCrates = 1;
 const headBytes = 1 + 6 + 4 + 4 + 1;
 const treeBytes = leafCount * 2 * 4;
 
@@ -49,11 +52,17 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
   }
 }
 
-export async function restoreTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Promise<void> {
+export async function restoreTrees(
+  shelf: Shelf,
+  trees: HashTrees,
+  sums: Sums,
+  mayHoldCrates: boolean,
+): Promise<void> {
   if (!trees.isRebuilding) return;
   const row = await shelf.files.read(fileName);
   if (row === undefined || !isSound(Buffer.from(fileName), row, shelf.crc32)) return;
-  if (row[bodyStart] !== version || !isOf(row, sums)) return;
+  const versions = mayHoldCrates ? [version] : [version, versionWithoutCrates];
+  if (!versions.includes(row.readUInt8(bodyStart)) || !isOf(row, sums)) return;
   const saved = new Map<number, Int32Array>();
   let at = bodyStart + headBytes;
   for (; at < bodyEnd(row); at += 1 + treeBytes) {

@@ -15,6 +15,7 @@ import type { Users } from '../commands/users.ts';
 import type { Config } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';
 import { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import { includes, readCommon } from '../coordinator/succession/capabilities.ts';
 import { type Belonging, Founding } from '../membership/founding.ts';
 import { RingClock } from '../membership/ring-clock.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -105,7 +106,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const { databases, ringKey } = topology.identity;
   trees.begin(ringKey, !topology.isAlone);
   const shelf = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
-  await restoreTrees(shelf, trees, store.sums);
+  await restoreTrees(shelf, trees, store.sums, includes(await readCommon(store), 'crates'));
 
   const replica = new Replica(store, system, clock, {
     ...{ ...counted, databases, background },

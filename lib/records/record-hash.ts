@@ -3,10 +3,14 @@
  * place, version vector and dots, keyed by the ring key. Two replicas that hold equal states get
  * equal hashes, whatever else they keep beside the record. Expiry does not change the hash, and
  * flushed records have none, so neither makes replicas differ.
+ *
+ * A leaf is the XOR of its records, so two equal hashes would hide each other. Dots tell records
+ * apart, but all crates of a fill have the same: of those the number is hashed too.
  */
 import { type Hash64, halfSipHash64 } from '../base/keyed-hash.ts';
 import type { Stamp } from '../causal/record.ts';
 import { peekState, stateBytes } from '../causal/record-codec.ts';
+import { crateNumberBytes, isCrate } from '../storage/element-keys.ts';
 import { bodyEnd } from '../storage/row.ts';
 import { recordStart } from './stored-record.ts';
 
@@ -31,19 +35,25 @@ export class RecordHash implements Hash64 {
   /** `row` is sealed and sound. */
   take(storageKey: Buffer, row: Buffer, flushStamp: Stamp): this {
     const start = recordStart(row);
-    const bytesMost = placeBytes + bodyEnd(row) - start;
+    const bytesMost = placeBytes + crateNumberBytes + bodyEnd(row) - start;
     if (bytesMost > this.#scratch.length) this.#makeRoom(row, start);
     const scratch = this.#scratch;
     for (let at = 0; at < placeBytes; at += 1) scratch[at] = storageKey[placeFrom + at] as number;
     const end = peekState(row, start, flushStamp, scratch, placeBytes);
     if (end === placeBytes) this.clear();
-    else halfSipHash64(this.#key, scratch, end, this);
+    else halfSipHash64(this.#key, scratch, end + this.#addNumber(storageKey, end), this);
     return this;
+  }
+
+  /** Answers how many bytes it has added. */
+  #addNumber(storageKey: Buffer, at: number): number {
+    if (!isCrate(storageKey)) return 0;
+    return storageKey.copy(this.#scratch, at, storageKey.length - crateNumberBytes);
   }
 
   /** Values are not hashed, so a long row usually needs no more room than others. */
   #makeRoom(row: Buffer, start: number): void {
-    const bytes = placeBytes + stateBytes(row, start);
+    const bytes = placeBytes + crateNumberBytes + stateBytes(row, start);
     if (bytes > this.#scratch.length) this.#scratch = Buffer.alloc(bytes * 2);
   }
 

@@ -13,7 +13,7 @@
  *   head | 6 | dot | 0 u32
  *   head | 6 | dot | 1 u32
  */
-import { copyInto, copyText, emptyBytes, room, writeU32 } from '../base/bytes.ts';
+import { copyInto, copyText, emptyBytes, own, room, writeU32 } from '../base/bytes.ts';
 import { StoreError } from '../base/errors.ts';
 import type { Dot } from '../causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../causal/record-codec.ts';
@@ -33,6 +33,8 @@ export type ElementKind = keyof typeof elementKinds;
 
 /** Stands in the key of a crate where others have their kind. */
 const crate = 6;
+/** At the end of its key. */
+export const crateNumberBytes = 4;
 
 export interface Element {
   readonly kind: ElementKind;
@@ -60,7 +62,7 @@ export function elementKey(head: Buffer, kind: ElementKind, name: Buffer | strin
 }
 
 export function crateKey(head: Buffer, fill: Dot, index: number): Buffer {
-  const bytes = room(head.length + 1 + dotBytes + 4);
+  const bytes = room(head.length + 1 + dotBytes + crateNumberBytes);
   copyInto(bytes, 0, head);
   bytes[head.length] = crate;
   writeU32(bytes, index, writeDots(bytes, [fill], head.length + 1));
@@ -78,8 +80,10 @@ export function isCrate(elementKey: Buffer, headBytes = headBytesOf(elementKey))
 
 /** The crates of a fill, or of all. */
 export function crateRange(head: Buffer, fill?: Dot): Range {
-  const prefix = fill === undefined ? [] : [crateKey(head, fill, 0).subarray(head.length + 1, -4)];
-  const from = Buffer.concat([head, Buffer.of(crate), ...prefix]);
+  const from =
+    fill === undefined
+      ? Buffer.concat([head, Buffer.of(crate)])
+      : own(crateKey(head, fill, 0).subarray(0, -crateNumberBytes));
   return { from, to: behindPrefix(from) };
 }
 

@@ -1,4 +1,4 @@
-/** Copies of large collections while memory is scarce. */
+/** Copies of large collections, while memory is scarce or their owners change. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
@@ -15,5 +15,24 @@ describe('a large hash', () => {
     const copies = keys.map((key) => ring.begin(0, ring.session(0), 'COPY', key, `${key}2`));
     for (const copy of copies) expect(await ring.time.run(copy)).to.equal(1);
     for (const key of keys) expect(await ring.run(0, 'HLEN', `${key}2`)).to.equal(count);
+  });
+
+  it('that is a copy comes whole to a node that joins, in however many crates', async () => {
+    const directives = { quorum: '3 1 1', partitions: '8' };
+    const ring = await new SimRing(78, { nodes: 2, machines: 3, directives }).found();
+    const lengths = [40, 100, 160, 220];
+    for (const length of lengths) {
+      const fields = Array.from({ length: 1001 }, (_, at) => [at, 'x'.repeat(length)]).flat();
+      await ring.run(0, 'HSET', 'source', ...fields);
+      expect(await ring.run(0, 'COPY', 'source', `copy${length}`)).to.equal(1);
+    }
+    await ring.time.run(ring.join(2, [0]));
+    const isOver = async () => (await ring.info(2)).get('ring_transition') === '0';
+    await ring.until(isOver, 60_000, 'the change is over');
+    for (const other of [0, 1]) ring.crash(other, 'process');
+    await ring.time.advance(5000);
+    for (const length of lengths) {
+      expect(await ring.run(2, 'HLEN', `copy${length}`), `values of ${length}`).to.equal(1001);
+    }
   });
 });

@@ -7,6 +7,7 @@ import { loseRows } from './lost-rows.ts';
 import type { Status } from './people.ts';
 import { describe } from './requests.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
+import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
 
@@ -93,7 +94,14 @@ export async function runErrands(
   };
 }
 
-export type Requests = readonly (readonly string[])[];
+export type Requests = readonly (readonly Word[])[];
+
+/** Characters of a reply in the trace. */
+const tracedMax = 500;
+
+function shown(word: Word): string {
+  return Buffer.isBuffer(word) ? `(${word.length} bytes)` : `${word}`;
+}
 
 export class Errands {
   readonly ring: SimRing;
@@ -176,8 +184,8 @@ export class Errands {
       if (reply === undefined) break;
     }
     wait.untilMs = 0;
-    const asked = requests.map((words) => words.join(' ')).join(', ');
-    const last = JSON.stringify(replies.at(-1));
+    const asked = requests.map((words) => words.map(shown).join(' ')).join(', ');
+    const last = JSON.stringify(replies.at(-1))?.slice(0, tracedMax);
     this.ring.trace.add(`n${node + 1}`, `${asked} -> ${last}, asked at ${fromMs}`);
     return replies;
   }

@@ -1,20 +1,29 @@
 /**
  * Keys that hold strings and collections in turn: clients add elements and remove them, write
- * strings over them, delete the keys and set their expiries, while the ring has the troubles of
- * carts.ts. Each value is written once, so the end tells what has become of it:
+ * strings and dumps over them, delete the keys and set their expiries, while the ring has the
+ * troubles of carts.ts. Each value is written once, so the end tells what has become of it:
  *
  *   C1  an acknowledged value is gone only by a write that began after it or ran beside it; where
  *       quorums overlap, none is left that was acknowledged before a SET, a DEL or its removal
- *   C2  all nodes answer the same, and TYPE is that of what can be read
+ *   C2  all nodes answer the same, TYPE is that of what can be read, and a dump is there whole or not
  *   C6  a string may be hidden by a collection; a new time to live removes nothing
  */
+import { dumped } from '../../lib/rdb/dump.ts';
+import type { RdbValue } from '../../lib/rdb/value.ts';
 import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
+import type { Word } from './sim-connection.ts';
 import type { Outcome } from './simulate.ts';
 
 /** Longer than any run. */
 const ttlSeconds = '100000';
 const never = Number.POSITIVE_INFINITY;
+
+/** A dump has so many elements, and so long ones, that they are stored in two crates. */
+const dumpCount = 1001;
+const padding = '.'.repeat(80);
+
+const verbs = ['add', 'add', 'add', 'remove', 'SET', 'SET', 'DEL'] as const;
 
 interface Key {
   readonly name: string;
@@ -23,18 +32,21 @@ interface Key {
   readonly read: readonly string[];
   add(value: string): readonly string[];
   remove(value: string): readonly string[];
+  holding(values: readonly string[]): RdbValue;
 }
 
 const hash = (name: string): Key => ({
   ...{ name, type: '+hash', read: ['HKEYS', name] },
   add: (value) => ['HSET', name, value, ''],
   remove: (value) => ['HDEL', name, value],
+  holding: (values) => ({ type: 'hash', fields: values.map((value) => [value, '']) }),
 });
 
 const list = (name: string): Key => ({
   ...{ name, type: '+list', read: ['LRANGE', name, '0', '-1'] },
   add: (value) => ['RPUSH', name, value],
   remove: (value) => ['LREM', name, '0', value],
+  holding: (items) => ({ type: 'list', items }),
 });
 
 /** So many that the last write of some falls into a split: later ones would excuse its loss. */
@@ -42,7 +54,7 @@ const keys = [...[...'abcde'].map(hash), ...[...'fghij'].map(list)];
 
 interface Write {
   readonly key: string;
-  readonly verb: 'add' | 'remove' | 'SET' | 'DEL';
+  readonly verb: (typeof verbs)[number] | 'RESTORE';
   readonly value: string;
   readonly fromMs: number;
   /** When it was acknowledged. */
@@ -77,7 +89,7 @@ class Writers {
   }
 
   async fill(): Promise<void> {
-    for (const key of keys) await this.#send(0, key, 'add');
+    for (const key of keys) await this.#send(0, key, this.#random.chance(0.15) ? 'RESTORE' : 'add');
   }
 
   async write(node: number, count: number): Promise<void> {
@@ -86,7 +98,7 @@ class Writers {
       await this.#errands.sleep(random.below(400));
       await this.#errands.untilUp(node);
       await this.#errands.ask(node, [['EXPIRE', random.pick(keys).name, ttlSeconds]]);
-      const verb = random.pick(['add', 'add', 'add', 'remove', 'SET', 'SET', 'DEL'] as const);
+      const verb = random.chance(0.05) ? 'RESTORE' : random.pick(verbs);
       await this.#send(node, random.pick(keys), verb);
     }
   }
@@ -99,9 +111,7 @@ class Writers {
     const fromMs = this.#errands.ring.time.nowMs;
     const write: Write = { key: name, verb, value, fromMs, untilMs: never };
     this.#writes.push(write);
-    const plain = { SET: [verb, name, value], DEL: [verb, name] };
-    const words = verb === 'add' || verb === 'remove' ? key[verb](value) : plain[verb];
-    const [reply] = await this.#errands.ask(node, [words]);
+    const [reply] = await this.#errands.ask(node, [wordsOf(key, write)]);
     if (isWrongType(reply)) this.#writes.splice(this.#writes.indexOf(write), 1);
     if (typeof reply === 'number' || reply === '+OK') write.untilMs = this.#errands.ring.time.nowMs;
   }
@@ -131,9 +141,13 @@ class Writers {
     if (there === undefined) return [`C2: ${key.name} answers ${JSON.stringify(shown)}`];
     const writes = this.#writes.filter((write) => write.key === key.name);
     const failures: string[] = [];
-    for (const write of writes.filter(({ verb }) => verb === 'add' || verb === 'SET')) {
+    for (const write of writes.filter(({ verb }) => verb !== 'remove' && verb !== 'DEL')) {
       const others = writes.filter((other) => other !== write);
-      if (there.includes(write.value)) {
+      const count = there.filter((one) => `${one}`.split('.')[0] === write.value).length;
+      if (count > 0) {
+        if (count !== (write.verb === 'RESTORE' ? dumpCount : 1)) {
+          failures.push(`C2: ${count} elements of ${JSON.stringify(write)}`);
+        }
         const by = this.#errands.doQuorumsOverlap && others.find((one) => mustCover(one, write));
         if (by) failures.push(`C1: ${JSON.stringify(write)} is back; ${JSON.stringify(by)}`);
         continue;
@@ -141,11 +155,18 @@ class Writers {
       const isHidden = write.verb === 'SET' && shown.type === key.type;
       if (write.untilMs === never || isHidden) continue;
       if (!others.some((one) => mayCover(one, write))) {
-        failures.push(`C1: lost ${JSON.stringify(write)}, now ${JSON.stringify(shown)}`);
+        failures.push(`C1: lost ${JSON.stringify(write)}, now ${shown.type}`);
       }
     }
     return failures;
   }
+}
+
+function wordsOf(key: Key, { verb, value }: Write): readonly Word[] {
+  if (verb === 'add' || verb === 'remove') return key[verb](value);
+  if (verb !== 'RESTORE') return verb === 'SET' ? [verb, key.name, value] : [verb, key.name];
+  const values = Array.from({ length: dumpCount }, (_, at) => `${value}${padding}${at}`);
+  return [verb, key.name, 0, dumped(key.holding(values)), 'REPLACE'];
 }
 
 /** undefined: the answers contradict each other. */
@@ -164,7 +185,7 @@ function slackMs(one: Write, other: Write): number {
 
 /** The removal of its last element ends a key, with a string that the collection has hidden. */
 function mayCover(later: Write, write: Write): boolean {
-  const isOfOther = later.verb === 'remove' && write.verb === 'add' && later.value !== write.value;
+  const isOfOther = later.verb === 'remove' && write.verb !== 'SET' && later.value !== write.value;
   if (later.verb === 'add' || isOfOther) return false;
   return later.untilMs > write.fromMs - slackMs(later, write);
 }

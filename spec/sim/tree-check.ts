@@ -38,7 +38,8 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
   if (identity === undefined || sums === undefined) return;
   const [saved, found] = [new HashTrees(), new HashTrees()];
   for (const trees of [saved, found]) trees.begin(decodeIdentity(identity).ringKey, true);
-  await ring.time.run(restoreTrees({ files: disk.files, crc32, log: silentLog }, saved, sums));
+  const shelf = { files: disk.files, crc32, log: silentLog };
+  await ring.time.run(restoreTrees(shelf, saved, sums, true));
   if (!saved.complete) return;
   const flushed = FlushStamps.decode(metaOf(flushMetaName) ?? Buffer.alloc(0));
   found.beginCensus();
