@@ -11,7 +11,7 @@ import { doesWithout, type LookUp } from '../replica/look-up.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Parcels } from './parcels.ts';
-import type { Recipient, Unit, UnitNeeds, Units } from './unit.ts';
+import type { Parcel, Recipient, Taken, Unit, UnitNeeds, Units } from './unit.ts';
 import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
 
 export interface LocalUnitsOptions {
@@ -25,7 +25,7 @@ export interface LocalUnitsOptions {
   readonly isAlone: () => boolean;
   /** Whether no other node holds anything. */
   readonly isSole: () => boolean;
-  readonly parcels: Pick<Parcels, 'local'>;
+  readonly parcels: Pick<Parcels, 'local' | 'pack'>;
 }
 
 export class LocalUnits implements Units {
@@ -118,13 +118,14 @@ class LocalGround implements UnitGround {
   }
 
   commit({ changed, drafts, flushes, taken }: Outcome): Later<void> {
-    const { replica, parcels } = this.#options;
+    const { replica } = this.#options;
     if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
     if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
     if (flushes.size === 0) {
+      const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
       // One that is refused at once throws, so that the unit leaves nothing in memory.
       const stored = unwrapped(replica.drafts.commit(changed, this.#options.isSole));
-      if (taken.length > 0) this.#recipient?.expects(parcels.local(taken));
+      if (parcel !== undefined) this.#recipient?.expects(parcel);
       return stored;
     }
     const stored = replica.rows.asOne(() => {
@@ -135,5 +136,11 @@ class LocalGround implements UnitGround {
       return [...flushed, replica.drafts.commit(changed, this.#options.isSole)];
     });
     return Promise.all(stored).then(nothing);
+  }
+
+  /** The last other member may still have clients for a while after it has left. */
+  #parcelOf(taken: readonly Taken[]): Parcel | undefined {
+    const { parcels } = this.#options;
+    return this.#recipient?.isElsewhere === true ? parcels.pack(taken).sent : parcels.local(taken);
   }
 }

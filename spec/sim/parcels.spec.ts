@@ -309,6 +309,24 @@ describe('an element on its way to its client', () => {
     expect(had.filter((job) => job.startsWith('job')).sort()).to.deep.equal(jobs.sort());
   });
 
+  it('comes once, or stays, for a client at the node that has left a ring of two', async () => {
+    const two = await new SimRing(6, { nodes: 2, directives }).found();
+    const keys = ['a', 'b', 'c', 'd'];
+    const had: string[] = [];
+    for (const key of keys) {
+      two.begin(1, two.session(1), 'BLPOP', key, 0).listen((answer) => {
+        if (Array.isArray(answer)) had.push(answer[1]);
+      }, nothing);
+    }
+    await two.run(0, 'DYN.RING', 'LEAVE', 'n2');
+    const isOver = async () => (await two.info(0)).get('ring_transition') === '0';
+    await two.until(isOver, 60_000, 'the change is over');
+    for (const key of keys) await two.run(0, 'RPUSH', key, `${key}1`, `${key}2`);
+    await two.time.advance(backMs);
+    for (const key of keys) had.push(...((await two.run(0, 'LRANGE', key, 0, -1)) as string[]));
+    expect(had.sort()).to.deep.equal(keys.flatMap((key) => [`${key}1`, `${key}2`]));
+  });
+
   it('is not there again for an owner that stood still while it was taken', async () => {
     const five = await new SimRing(11, { nodes: 5 }).found();
     const keys: string[] = [];

@@ -48,7 +48,10 @@ export class LocalBench {
       limits: () => limits,
       isAlone: () => this.isAlone,
       isSole: () => this.isSole,
-      parcels: { local: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }) },
+      parcels: {
+        local: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
+        pack: (taken) => ({ number: 0, taken, sent: undefined }),
+      },
     });
     return units.run({ keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) }, body);
   }
