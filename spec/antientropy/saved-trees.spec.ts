@@ -1,10 +1,12 @@
 import { expect } from 'chai';
 import { HashTrees } from '../../lib/antientropy/hash-trees.ts';
 import { restoreTrees, saveTrees } from '../../lib/antientropy/saved-trees.ts';
-import { crc32Of } from '../../lib/base/crc32.ts';
+import { realSystem } from '../../lib/runtime/system.ts';
 import { bodyStart, seal } from '../../lib/storage/row.ts';
 import { placeOf, ReplicaRig, setting } from '../replica/replica-rig.ts';
 import { silentLog } from '../support/logs.ts';
+
+const { crc32 } = realSystem(silentLog).hashes;
 
 describe('the hash trees of a clean stop', () => {
   for (const [version, mayHoldCrates, areTaken] of [
@@ -17,12 +19,13 @@ describe('the hash trees of a clean stop', () => {
     it(`${what} are ${areTaken ? 'taken over' : 'made anew'}`, async () => {
       const rig = await ReplicaRig.started(1);
       await rig.run(rig.replica.mutate(placeOf('key'), setting('value')));
+      while (!rig.trees.complete) await rig.time.advance(50);
       const { files } = rig.disk;
-      const shelf = { files, crc32: crc32Of, log: silentLog };
+      const shelf = { files, crc32, log: silentLog };
       await rig.run(saveTrees(shelf, rig.trees, rig.store.sums));
       const row = Buffer.from((await rig.run(files.read('hash-trees'))) ?? []);
       row[bodyStart] = version;
-      seal(Buffer.from('hash-trees'), row, crc32Of);
+      seal(Buffer.from('hash-trees'), row, crc32);
       await rig.run(files.write('hash-trees', row, false));
       const trees = new HashTrees();
       trees.begin(Buffer.alloc(16), true);
