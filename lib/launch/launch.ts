@@ -5,7 +5,7 @@
  */
 import { RedisError } from '../base/errors.ts';
 import { catalogue } from '../commands/dispatch/catalogue.ts';
-import { SwitchingDispatch } from '../commands/dispatch/switching-dispatch.ts';
+import { releaseClients, SwitchingDispatch } from '../commands/dispatch/switching-dispatch.ts';
 import { Users } from '../commands/users.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { dataDirectory, fileOf, redisDataIn } from '../config/data-directory.ts';
@@ -91,6 +91,7 @@ export async function launch(config: Config, log: Log, ends: Ends): Promise<Laun
   };
   /** The first one, or another one on what the last one leaves. */
   const switchToNextNode = async (): Promise<void> => {
+    releaseClients(clients);
     node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(startNode));
   };
   try {

@@ -1,4 +1,6 @@
 /** Members that come and go, as real processes: what operators type, and what clients see. */
+
+import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
@@ -127,7 +129,15 @@ describe('a ring that grows from one founder', () => {
     await client.flushall();
     expect(await outcome(client, ...words)).to.match(/^ERR node is not empty: FUNCTION FLUSH, /);
     await client.call('FUNCTION', 'FLUSH');
+    const [worker, cache] = [client.duplicate(), client.duplicate({ retryStrategy: () => null })];
+    const waited = outcome(worker, 'BLPOP', 'jobs', '0');
+    await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+    await cache.call('CLIENT', 'TRACKING', 'ON');
+    const forgot = once(cache, 'close');
     expect(await outcome(client, ...words)).to.equal('OK');
+    expect(await waited, 'the next node would not serve it').to.match(/^UNBLOCKED /);
+    await forgot;
+    for (const other of [worker, cache]) other.disconnect();
     await crew.areOne(0, 1, 2, 3);
     await expectKeys(0, 3);
     expect(await client.get('own')).to.equal(null);

@@ -6,9 +6,21 @@ import type { Later } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../protocol/reply.ts';
 import type { CommandEntry } from '../command-index.ts';
 import type { Dispatch, Overlap } from '../dispatch.ts';
+import type { Clients } from '../ports.ts';
 import type { Session } from '../session.ts';
 
 const loading = 'LOADING Redis is loading the dataset in memory';
+
+const unblocked = new ErrorReply('UNBLOCKED force unblock from blocking operation, joining a ring');
+
+/** The next node would not know what these wait for, keep in their caches, or want to be shown. */
+export function releaseClients(clients: Pick<Clients, 'all'>): void {
+  for (const client of clients.all()) {
+    const { unblock, unblockAhead, caching, isMonitor } = client.session;
+    (unblock ?? unblockAhead)?.(unblocked);
+    if (caching !== undefined || isMonitor) client.kill('after-replies');
+  }
+}
 
 export class SwitchingDispatch implements Dispatch {
   /** undefined: before the first node, and between two. */
