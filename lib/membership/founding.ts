@@ -197,7 +197,14 @@ export class Founding {
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
     const facts = this.#factsOf(topology.selfId);
-    const request = { id: topology.selfId, facts, settings, given, replace };
+    const request = {
+      id: topology.selfId,
+      facts,
+      settings,
+      given,
+      replace,
+      knowsCollections: true,
+    };
     await this.#join(peer, request).then(undefined, (error: unknown) => {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(error.code === 'refused' ? error.message : `ERR ${error.message}`);

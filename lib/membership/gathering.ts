@@ -159,7 +159,8 @@ export class Gathering implements Phase {
     if (this.#chosen !== undefined) return;
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((name) => isGiven(name));
-    const request = { id: this.#id, facts: this.#options.facts(), settings, given, replace };
+    const facts = this.#options.facts();
+    const request = { id: this.#id, facts, settings, given, replace, knowsCollections: true };
     const admitted = (): void => {
       this.#refused = '';
     };

@@ -5,7 +5,8 @@
  *                 whose address the other one was found | text: the host by which it was found
  *   offer         u8 2 | varint length | identity, with the node id of its receiver | ring
  *   join          u8 2 | id (20) | facts | settings: text, varints partitions, databases, n
- *                 | u8 which of them are given | text: the member to be replaced
+ *                 | u8 which of them are given; 128: it knows collections
+ *                 | text: the member to be replaced
  *
  * The ring tag tells rings apart without telling their keys.
  */
@@ -57,10 +58,13 @@ export interface JoinRequest {
   readonly given: readonly string[];
   /** Name or id of the dead member to replace; empty: none. */
   readonly replace: string;
+  /** False: it is of the first release, or a member of that release has passed the request on. */
+  readonly knowsCollections: boolean;
 }
 
 const format = 2;
 const tagBytes = 8;
+const collectionsBit = 128;
 const flags = { bootstrap: 1, inRing: 2, listsYou: 4, removedYou: 8 } as const;
 
 export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
@@ -115,7 +119,9 @@ export function decodeOffer(bytes: Buffer): RingMembership {
   return { identity, ring: decodeRing(reader.rest()) };
 }
 
-export function encodeJoin({ id, facts, settings, given, replace }: JoinRequest): Buffer {
+export function encodeJoin(request: JoinRequest): Buffer {
+  const { id, facts, settings, given, replace, knowsCollections } = request;
+  const bits = ringDirectives.map((name, at) => (given.includes(name) ? 1 << at : 0));
   const { clusterName, partitions, databases, n } = settings;
   const writer = new ByteWriter(128).byte(format).bytes(Buffer.from(id, 'hex'));
   writeFacts(writer, facts);
@@ -124,7 +130,7 @@ export function encodeJoin({ id, facts, settings, given, replace }: JoinRequest)
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(ringDirectives.reduce((mask, name, at) => mask | (given.includes(name) ? 1 << at : 0), 0))
+    .byte(bits.reduce((mask, bit) => mask | bit, knowsCollections ? collectionsBit : 0))
     .text(Buffer.from(replace))
     .done();
 }
@@ -142,7 +148,8 @@ export function decodeJoin(bytes: Buffer): JoinRequest {
   const replace = text();
   reader.finish();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
-  return { id, facts, settings: { clusterName, partitions, databases, n }, given, replace };
+  const settings = { clusterName, partitions, databases, n };
+  return { id, facts, settings, given, replace, knowsCollections: (mask & collectionsBit) !== 0 };
 }
 
 function checkFormat(reader: ByteReader): void {

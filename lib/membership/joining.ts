@@ -23,6 +23,8 @@ import type { RingChanges, RingChangesPorts } from './ring-changes.ts';
 export interface JoiningPorts extends Omit<RingChangesPorts, 'ballots'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
+  /** False: this node certainly has none. */
+  mayHoldCollections(): boolean;
 }
 
 interface Candidate {
@@ -81,6 +83,9 @@ export class Joining {
     const { topology, transport, changes } = this.#ports;
     if (topology.isActive(request.id)) return emptyBytes;
     this.#refuseStranger(request);
+    if (from === request.id && !request.knowsCollections && this.#ports.mayHoldCollections()) {
+      throw new RedisError('BUSY the ring may hold collections, which this version cannot keep');
+    }
     const replaces = this.#replacedBy(request);
     // It asks again every second, and its operator reads in its own log what it waits for.
     if (replaces === undefined) {

@@ -48,6 +48,8 @@ export interface MembershipOptions {
   diskWentBack(): void;
   /** The gossiped state of a member has changed. */
   stateChanged(): void;
+  /** See `JoiningPorts`. */
+  readonly mayHoldCollections: () => boolean;
 }
 
 /** What a ping says of its sender. */
@@ -140,7 +142,9 @@ export class Membership {
       gossiped: (id: PeerId) => this.gossiped(id),
     };
     this.changes = new RingChanges({ ...judged, ballots: this.#ballots });
-    this.#joining = new Joining({ ...judged, transport, changes: this.changes });
+    const { changes } = this;
+    const { mayHoldCollections } = options;
+    this.#joining = new Joining({ ...judged, transport, changes, mayHoldCollections });
   }
 
   /** From now on this node answers pings, so that others see it as up. */

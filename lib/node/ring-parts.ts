@@ -81,10 +81,13 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     numberOf: (id) => late.ring?.numberOf(id),
     diskWentBack: () => ports.diskWentBack(),
     stateChanged: () => late.ring?.changed(),
+    mayHoldCollections: () => needed.replica.rows.mayHoldAnyElements,
   });
+  const remembered = await readCommon(store);
   const abilities = new MemberAbilities({
     // What joins a node that is alone counts by what that can do, until it has announced itself.
-    common: topology.isAlone ? ownAbilities : await readCommon(store),
+    common: topology.isAlone ? ownAbilities : remembered,
+    remembered,
     others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
     remember: (common) => rememberCommon(store, system, common),
   });

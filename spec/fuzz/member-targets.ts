@@ -146,7 +146,10 @@ export const memberTargets: readonly Target[] = [
     errors: [CodecError, IdentityError],
   }),
   codec('join', {
-    values: [{ id: memberId(1), facts, settings, given: ['databases'], replace: 'a node' }],
+    values: [true, false].map((knowsCollections) => ({
+      ...{ id: memberId(1), facts, settings, given: ['databases'], replace: 'a node' },
+      knowsCollections,
+    })),
     write: encodeJoin,
     read: decodeJoin,
   }),

@@ -54,6 +54,7 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
   }),
   given: fc.subarray([...ringDirectives]),
   replace: text,
+  knowsCollections: fc.boolean(),
 });
 
 const offers: fc.Arbitrary<RingMembership> = fc

@@ -279,6 +279,7 @@ async function memberOf(
     numberOf,
     diskWentBack: () => system.log.notice('fills itself anew'),
     stateChanged: () => {},
+    mayHoldCollections: () => false,
   });
   let isFilling = !fills;
   const fill = (): void => {

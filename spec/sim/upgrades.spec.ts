@@ -136,3 +136,35 @@ describe('a ring of two versions counts whatever it has acknowledged', () => {
     });
   }
 });
+
+describe('a node of the first release', () => {
+  for (const [write, members] of [
+    ['SET', '3'],
+    ['SADD', '2'],
+  ] as const) {
+    it(`${members === '3' ? 'joins' : 'cannot join'} a ring after a ${write}`, async function () {
+      const released = await releasedNode();
+      if (released === undefined) this.skip();
+      const program = (at: number) => (at === 2 ? released : undefined);
+      const directives = { partitions: '8' };
+      const ring = await new SimRing(2, { nodes: 2, machines: 3, directives, program }).found();
+      await ring.run(0, write, 'key', 'value');
+      void ring.join(2, [0]);
+      await ring.time.advance(20_000);
+      expect((await ring.info(0)).get('members')).to.equal(members);
+    });
+  }
+});
+
+describe('a node that others have joined', () => {
+  it('remembers what they can do, and serves collections when it starts without them', async () => {
+    const directives = { partitions: '8', quorum: '3 1 1' };
+    const ring = await new SimRing(4, { nodes: 1, machines: 2, directives }).found();
+    await ring.time.run(ring.join(1, [0]));
+    await ring.time.advance(10_000);
+    for (const node of [1, 0]) await ring.time.run(ring.stop(node));
+    await ring.time.run(ring.start(0));
+    await ring.time.advance(5000);
+    expect(await ring.run(0, 'SADD', 'key', 'member')).to.equal(1);
+  });
+});

@@ -57,6 +57,8 @@ export function includes(abilities: Abilities, capability: Capability): boolean 
 export interface MemberAbilitiesOptions {
   /** What all members could do together when that was known last. */
   readonly common: Abilities;
+  /** What the disk has of that, if it is something else. */
+  readonly remembered?: Abilities;
   /** The members that count, except this node. */
   readonly others: () => readonly number[];
   /** Keeps a new `common` for the next start. */
@@ -68,10 +70,12 @@ export class MemberAbilities {
   readonly #options: MemberAbilitiesOptions;
   readonly #announced = new Map<number, Abilities>();
   #common: Abilities;
+  #remembered: Abilities;
 
   constructor(options: MemberAbilitiesOptions) {
     this.#options = options;
     this.#common = options.common;
+    this.#remembered = options.remembered ?? options.common;
   }
 
   /** What all members can do together, as far as this node knows. */
@@ -95,8 +99,9 @@ export class MemberAbilities {
       (all, other) => all & (this.#announced.get(other) ?? told),
       ownAbilities,
     );
-    if (known === this.#common) return;
     this.#common = known;
+    if (known === this.#remembered) return;
+    this.#remembered = known;
     this.#options.remember(known);
   }
 }

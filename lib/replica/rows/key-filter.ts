@@ -117,6 +117,11 @@ export class KeyFilter {
     return this.#filters === undefined || this.#filters.heads.mayHold(headOf(head));
   }
 
+  /** False if it certainly holds no element of any key. */
+  get mayHoldAnyElements(): boolean {
+    return this.#filters?.heads.keys !== 0;
+  }
+
   /** Whether most of its keys are gone, if the storage holds so many records. */
   isWorn(records: number): boolean {
     if (this.#filters === undefined) return false;

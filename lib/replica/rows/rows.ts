@@ -238,6 +238,11 @@ export class Rows implements RowSink<Pending> {
     return this.#overlay.elementsOf(head);
   }
 
+  /** See `KeyFilter`. */
+  get mayHoldAnyElements(): boolean {
+    return this.#filter.mayHoldAnyElements;
+  }
+
   /** False if the storage certainly holds no element of the key. */
   mayHoldElements(head: Place): boolean {
     return this.#filter.mayHoldElements(head) && this.lists.countOf(head) !== 0;
