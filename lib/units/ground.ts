@@ -4,6 +4,7 @@ import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import type { Locator, Place } from '../records/place.ts';
 import type { Draft } from '../replica/draft.ts';
+import type { Owners } from './emptied-keys.ts';
 import type { Unit } from './unit.ts';
 
 export interface Ground {
@@ -17,8 +18,8 @@ export interface Ground {
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
   /** Called with each step and each change of a unit, because many may take long. */
   readonly goesOn?: (() => void) | undefined;
-  /** Whether all owners of a key can be reached; left out: there is no other. */
-  readonly areOwnersThere?: ((place: Place) => boolean) | undefined;
+  /** Left out: there is no other node. */
+  readonly owners?: Owners | undefined;
   /** The context of a client without the actors that the owners of the key have forgotten. */
   readonly withoutForgotten?: ((place: Place, seen: VersionVector) => VersionVector) | undefined;
 }

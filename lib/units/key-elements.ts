@@ -39,6 +39,7 @@ import { afterChange, type Watermark } from '../replica/collections/watermark.ts
 import type { Draft } from '../replica/draft.ts';
 import type { Random } from '../runtime/ports.ts';
 import { type ElementKind, elementKinds } from '../storage/element-keys.ts';
+import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
 import { besideFills } from './uncrated.ts';
 import type { Taken } from './unit.ts';
 
@@ -48,7 +49,8 @@ export interface UnitChanges {
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
-  areOwnersThere(place: Place): boolean;
+  /** undefined: there is no other node. */
+  ringOwners(): Owners | undefined;
   /** `remove` does nothing but take these out for the client. */
   taking(taken: Taken, remove: () => void): void;
 }
@@ -217,9 +219,20 @@ export class KeyElements {
     const before = elements.delete(name) ?? '';
     const { gone } = collection.watermark;
     this.#change(draft, record, dot, () => elements.set(name, before));
-    if (elements.size === 0) this.#changes.endKey(this.#key.db, this.#key.key);
+    if (elements.size === 0) this.#endEmptied();
     else if (collection.watermark.gone > gone) this.#coverGone(collection.watermark);
     return before;
+  }
+
+  #endEmptied(): void {
+    const owners = this.#changes.ringOwners();
+    if (owners === undefined || mayCoverAll(this.#head, owners, 1)) {
+      this.#clear();
+      return;
+    }
+    const record = deletedAlone(this.#head, owners);
+    if (record === undefined) owners.reconcile(this.#head.place);
+    else this.#changes.change(this.#head, record);
   }
 
   /** A name for crates that this node writes for the key. */
@@ -306,8 +319,8 @@ export class KeyElements {
   }
 
   /** Deletes the key, and so all of them with one write. */
-  clear(): void {
-    if (this.size > 0) this.#changes.endKey(this.#key.db, this.#key.key);
+  #clear(): void {
+    this.#changes.endKey(this.#key.db, this.#key.key);
   }
 
   /**
@@ -316,11 +329,15 @@ export class KeyElements {
    * would be back.
    */
   deleteAll(removed: readonly Pick<Element, 'name'>[], spare: number): void {
-    const keptCount = this.size - removed.length;
-    const areMost = removed.length > keptCount + spare;
-    if (keptCount === 0 && removed.length > 1) this.clear();
-    else if (areMost && this.#changes.areOwnersThere(this.#head.place)) this.#keepOthers(removed);
-    else for (const { name } of removed) this.delete(name);
+    const { length } = removed;
+    const keptCount = this.size - length;
+    const owners = this.#changes.ringOwners();
+    const areAll = keptCount === 0 && length > 1;
+    const areMost = length > keptCount + spare && owners?.areThere(this.#head.place) !== false;
+    if (!(areAll || areMost) || !mayCoverAll(this.#head, owners, length)) {
+      for (const { name } of removed) this.delete(name);
+    } else if (areAll) this.#clear();
+    else this.#keepOthers(removed);
   }
 
   /** The key keeps its expiry. */
@@ -333,7 +350,7 @@ export class KeyElements {
     const kept: Element[] = [];
     for (const element of this) if (!gone.has(element.name)) kept.push(element);
     const { expireAtMs, isNew } = this;
-    this.clear();
+    this.#clear();
     this.#begin(expireAtMs);
     for (const { name, value } of kept) this.set(name, value);
     this.#isNew = isNew;
@@ -391,10 +408,12 @@ export class KeyElements {
 
   /**
    * Whether the key is shown, and all its elements are gone: two sides have removed them, or the
-   * clocks were set back after it had expired. What comes now has no part in its expiry.
+   * clocks were set back after it had expired. What comes now has no part in its expiry. Crates
+   * may be on their way still, and a new life would end them.
    */
   #isHollow(): boolean {
-    return !this.#isNew && this.kind !== 'stream' && this.#known?.size === 0;
+    const known = this.#known;
+    return !this.#isNew && this.kind !== 'stream' && known?.size === 0 && known.fills.length === 0;
   }
 
   #isOver(): boolean {
@@ -408,8 +427,8 @@ export class KeyElements {
   /** A new life of the key. What is left of one whose time was over does not come back with it. */
   #begin(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
-    const { record, vv: known, elements } = this.#head;
-    const vv = holdsCollection(record) ? join(known, elements) : known;
+    const { vv: known, elements } = this.#head;
+    const vv = this.#isOver() ? join(known, elements) : known;
     const dot = this.#head.issue(vv);
     const bytes = collectionValue(elementKinds[this.kind], fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };

@@ -16,6 +16,7 @@ import type { Draft, OpenDraft } from '../replica/draft.ts';
 import { type LookUp, lookUpOfAll } from '../replica/look-up.ts';
 import type { WaitReason } from '../runtime/long-waits.ts';
 import { pause } from '../runtime/ports.ts';
+import type { Owners } from './emptied-keys.ts';
 import { Borrower, type Loan, type LoanPorts } from './loans.ts';
 import type { Parcels } from './parcels.ts';
 import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
@@ -86,6 +87,7 @@ export class RingUnits implements Units {
   readonly #outside: Coordinator;
   readonly #borrower: Borrower;
   readonly #commits: UnitCommits;
+  readonly #owners: Owners;
   readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serve(waiting, has));
 
   constructor(parts: UnitParts, reads: QuorumReads, outside: Coordinator, ports: UnitPorts) {
@@ -93,6 +95,7 @@ export class RingUnits implements Units {
     this.#commits = new UnitCommits(parts, ports.parcels);
     this.#drafts = new QuorumDrafts(parts, reads);
     this.#outside = outside;
+    this.#owners = ownersIn(parts);
     this.#borrower = new Borrower(parts, ports);
   }
 
@@ -172,7 +175,7 @@ export class RingUnits implements Units {
       locator,
       limits: settings().limits,
       goesOn: () => succession.goesOn(),
-      areOwnersThere: this.#areOwnersThere,
+      owners: this.#owners,
       withoutForgotten: this.#withoutForgotten,
       mayLoad: ({ slot }: Place) => ring.isOwner(slot),
       together: <A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> => {
@@ -290,9 +293,6 @@ export class RingUnits implements Units {
     return false;
   }
 
-  readonly #areOwnersThere = ({ slot }: Place): boolean =>
-    !this.#parts.ring.ownersOf(slot).some((owner) => this.#parts.ring.isDown(owner));
-
   readonly #withoutForgotten = (place: Place, context: VersionVector): VersionVector =>
     this.#parts.replica.forgotten.takeOutOfContext(place, context);
 
@@ -339,6 +339,18 @@ export class RingUnits implements Units {
     }
     throw late();
   }
+}
+
+function ownersIn({ replica, ring, settings }: UnitParts): Owners {
+  return {
+    ownActor: () => replica.actors.epoch,
+    areThere: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
+    doOverlap: ({ db, slot }) => {
+      const { r, w } = settings().quorum(db);
+      return r + w > ring.ownersOf(slot).length;
+    },
+    reconcile: (place) => replica.elements.noteDoubtful(place),
+  };
 }
 
 /** All keys of these units, each once. */

@@ -36,6 +36,7 @@ import type { Decision } from '../replica/replica.ts';
 import { type Element, type ElementKind, elementKindOf } from '../storage/element-keys.ts';
 import type { Update, Visible } from '../updates/update.ts';
 import { DatabaseView } from './database-view.ts';
+import type { Owners } from './emptied-keys.ts';
 import type { Ground } from './ground.ts';
 import { KeyElements, type UnitChanges } from './key-elements.ts';
 import { PatchedValues, patchOf } from './patched-values.ts';
@@ -335,7 +336,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return undefined;
   }
 
-  /** Deletes a key that has lost its last element. */
+  /** Deletes a key with all that was seen of its elements. */
   endKey(db: number, key: Buffer): void {
     this.update(db, key, { kind: 'delete' });
   }
@@ -353,8 +354,8 @@ export class UnitView implements Coordinator, UnitChanges {
     this.#ground.goesOn?.();
   }
 
-  areOwnersThere(place: Place): boolean {
-    return this.#ground.areOwnersThere?.(place) ?? true;
+  ringOwners(): Owners | undefined {
+    return this.#ground.owners;
   }
 
   #draftOf(place: Place): Draft {

@@ -69,7 +69,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/units/key-elements.ts',
-        find: 'holdsCollection(record) ? join(known, elements) : known;',
+        find: 'this.#isOver() ? join(known, elements) : known;',
         replace: 'known;',
       },
     ],
@@ -84,7 +84,7 @@ export const collectionMutants: readonly Mutant[] = [
         find: '    const dot = this.#head.issue(vv);\n',
         replace:
           '    const dot = this.#head.issue(vv);\n' +
-          '    expireAtMs ||= record.siblings[0]?.expireAtMs ?? 0;\n',
+          '    expireAtMs ||= this.#head.record.siblings[0]?.expireAtMs ?? 0;\n',
       },
     ],
   },

@@ -70,10 +70,7 @@ function popMany(set: KeyElements, call: Call, args: readonly Buffer[]): Reply {
   if (count === 0 || set.size === 0) return new SetReply([]);
   const isAll = count >= set.size;
   const members = isAll ? membersOf(set) : pickDistinct({ call, args, elements: set }, count);
-  set.take(members, () => {
-    if (isAll) set.clear();
-    else for (const { name } of members) set.delete(name);
-  });
+  set.take(members, () => set.deleteAll(members, Number.POSITIVE_INFINITY));
   changed(call, argument(args, 1), setEvent('spop'), set);
   return new SetReply(bulksOfNames(members));
 }

@@ -27,13 +27,8 @@ const spareWrites = 50_000;
 /** Takes out the members from one rank up to another. */
 export function takeOut(call: Call, members: KeyElements, span: Span): readonly Element[] {
   const taken = slicePaced(call, members.ranked('value'), span);
-  remove(members, taken);
+  members.deleteAll(taken, spareWrites);
   return taken;
-}
-
-function remove(members: KeyElements, removed: readonly Element[]): void {
-  if (removed.length === members.size) members.clear();
-  else members.deleteAll(removed, spareWrites);
 }
 
 /** Takes out so many members, or all there are, from the end on. */
@@ -42,7 +37,7 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
   const { size } = members;
   const [from, to] = end === 'min' ? [0, count] : [size - count, size];
   const popped = members.ranked('value').slice(from, to, end === 'max');
-  members.take(popped, () => remove(members, popped));
+  members.take(popped, () => members.deleteAll(popped, spareWrites));
   if (popped.length > 0) changed(call, key, popEvents[end], members);
   return popped;
 }

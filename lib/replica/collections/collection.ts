@@ -229,7 +229,7 @@ export class Collection {
       const none = dot.actor === actor ? gone : 0;
       if (stamp > Math.max(stampOf(this.#cleared, dot.actor), none)) clears = true;
     }
-    if (clears && misses) return false;
+    if (clears && misses && this.size > 0) return false;
     if (clears) {
       this.#kinds = new Map();
       this.#fills = nothingSeen;

@@ -1,0 +1,107 @@
+/** An owner that has only a part of a collection is cut off, and its client takes all it finds. */
+import { expect } from 'chai';
+import type { Word } from './sim-connection.ts';
+import { SimRing } from './sim-ring.ts';
+
+const directives = { quorum: '3 1 1', 'hint-quota-bytes': '0' };
+const healedMs = 90_000;
+const namesOf = (count: number): readonly string[] =>
+  Array.from({ length: count }, (_, at) => `${at}`.padStart(4, '0'));
+
+describe('the removal of the last element that an owner knows', () => {
+  let ring: SimRing;
+  /** Its first owner is the second node. */
+  let key: string;
+
+  beforeEach(async () => {
+    ring = await new SimRing(91, { nodes: 3, directives }).found();
+    for (const name of namesOf(100)) {
+      key = name;
+      if (`${await ring.run(0, 'DYN.RING', 'OWNERS', key)}`.startsWith('n2')) break;
+    }
+  });
+
+  /** The first node misses one write and gets the next; answers what ends its cut. */
+  async function cutBehind(missed: readonly Word[], next: readonly Word[]): Promise<() => void> {
+    ring.crash(0, 'process');
+    await ring.run(1, ...missed);
+    await ring.time.run(ring.start(0));
+    await ring.time.advance(200);
+    await ring.run(1, ...next);
+    await ring.time.advance(20);
+    const mend = ring.split();
+    await ring.time.advance(3000);
+    return mend;
+  }
+
+  async function takeAll(...count: readonly number[]): Promise<readonly unknown[]> {
+    const taken: unknown[] = [];
+    for (let round = 0; round < 20; round += 1) {
+      taken.push(await ring.run(0, 'SPOP', key, ...count));
+    }
+    return taken.flat().filter((one) => one !== null);
+  }
+
+  async function expectLeft(names: readonly string[]): Promise<void> {
+    await ring.time.advance(healedMs);
+    for (const node of ring.present) {
+      const left = (await ring.run(node, 'SMEMBERS', key)) as readonly string[];
+      expect(left.toSorted(), `n${node + 1}`).to.deep.equal(names);
+    }
+  }
+
+  async function restartAll(): Promise<void> {
+    await ring.time.advance(2000);
+    for (const node of ring.present) ring.crash(node, 'process');
+    await ring.startAll();
+  }
+
+  for (const count of [[], [2], [100]]) {
+    it(`leaves older ones that it has missed: ${['SPOP', ...count].join(' ')}`, async () => {
+      const mend = await cutBehind(['SADD', key, 'a', 'b'], ['SADD', key, 'x', 'y', 'z']);
+      expect(await takeAll(...count)).to.have.members(['x', 'y', 'z']);
+      mend();
+      await expectLeft(['a', 'b']);
+    });
+  }
+
+  it('leaves them also if another owner has made it, and an addition follows', async () => {
+    const script = "for _, c in ipairs({'SADD', 'SREM'}) do redis.call(c, KEYS[1], 'x') end";
+    const both = `${script} redis.call('EXPIRE', KEYS[1], 5000)`;
+    const mend = await cutBehind(['SADD', key, 'a', 'b'], ['EVAL', both, 1, key]);
+    expect(await ring.run(0, 'SADD', key, 'y')).to.equal(1);
+    expect(await ring.run(0, 'SMEMBERS', key)).to.deep.equal(['y']);
+    mend();
+    await expectLeft(['a', 'b', 'y']);
+  });
+
+  it('leaves crates that it has missed, and so does an addition', async () => {
+    const names = namesOf(1001);
+    await ring.run(1, 'SADD', `{${key}}source`, ...names);
+    const mend = await cutBehind(['COPY', `{${key}}source`, key], ['EXPIRE', key, 5000]);
+    expect(await ring.run(0, 'SADD', key, 'x')).to.equal(1);
+    expect(await takeAll()).to.deep.equal(['x']);
+    mend();
+    await expectLeft(names);
+  });
+
+  it('soon ends a key with crates that an earlier process has made', async () => {
+    await ring.run(1, 'SADD', `{${key}}source`, ...namesOf(1001));
+    await ring.run(1, 'COPY', `{${key}}source`, key);
+    await restartAll();
+    expect(await takeAll(2000)).to.have.length(1001);
+    await ring.time.advance(15_000);
+    for (const node of ring.present) expect(await ring.run(node, 'EXISTS', key)).to.equal(0);
+  });
+
+  it('ends a key with elements of an earlier process at once, and all forget it', async () => {
+    await ring.run(1, 'SADD', key, ...namesOf(10));
+    await restartAll();
+    expect(await takeAll()).to.have.length(10);
+    expect(await ring.run(0, 'EXISTS', key)).to.equal(0);
+    await ring.time.advance(15 * 60_000);
+    for (const node of ring.present) {
+      expect((await ring.info(node)).get('tombstones'), `n${node + 1}`).to.equal('0');
+    }
+  });
+});
