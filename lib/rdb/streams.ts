@@ -78,9 +78,9 @@ function skipProducers(reader: RdbReader): void {
   skipLengths(2);
 }
 
-/** Clients can set these counts to anything. */
-function cut(count: bigint): number {
-  return Math.min(Number(count), Number.MAX_SAFE_INTEGER);
+/** Clients can set counts to anything, and a dump may have any instant. */
+function cut(number: bigint | number): number {
+  return Math.max(0, Math.min(Number(number), Number.MAX_SAFE_INTEGER));
 }
 
 function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
@@ -121,13 +121,13 @@ function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
   const deliveries = new Map(
     listOf(reader, () => [
       mapKey(reader.bytes(idBytes)),
-      { deliveredAtMs: reader.instantMs(), deliveries: reader.length() },
+      { deliveredAtMs: cut(reader.instantMs()), deliveries: cut(reader.longLength()) },
     ]),
   );
   const pending: RdbPending[] = [];
   const consumers = listOf(reader, () => {
     const consumer = reader.text();
-    const seenAtMs = reader.instantMs();
+    const seenAtMs = cut(reader.instantMs());
     if (form > 2) reader.instantMs();
     for (const id of listOf(reader, () => mapKey(reader.bytes(idBytes)))) {
       const delivery = deliveries.get(id);

@@ -164,6 +164,23 @@ describe('a dump', () => {
       'base64',
     );
 
+  it('can be written again, whatever instants and counts its stream has', () => {
+    for (const [given, kept] of [
+      [-1, 0],
+      [2 ** 62, Number.MAX_SAFE_INTEGER],
+    ] as const) {
+      const streamWith = (number: number): RdbValue => {
+        const delivery = { deliveredAtMs: number, deliveries: Math.max(0, number) };
+        const pending = [{ id: lowestEntryId, consumer: 'c', ...delivery }];
+        const consumers = [{ name: 'c', seenAtMs: number }];
+        const groups = [{ name: 'g', lastId: lowestEntryId, entriesRead: 0, pending, consumers }];
+        const ids = { lastId: lowestEntryId, maxDeletedId: lowestEntryId };
+        return { type: 'stream', entries: [], ...ids, entriesAdded: 0, groups };
+      };
+      expect(restored(dumped(streamWith(given)))).to.deep.equal(streamWith(kept));
+    }
+  });
+
   it('reads a stream of Redis 8.8', () => {
     const dump = latestStream(
       'Sk+4J+iAQAAAQEBYyk+4J+iAQAAKT7gn6IBAAABAAAAAAAAAAEAAAAAAAAAAQBAZEBkAQFwAQFpgQAAAaKf4D4pAAEA' +
