@@ -6,6 +6,7 @@
  * They are listed in the order in which they came, as Redis does for short collections. An order
  * with ranks is made when it is first asked for, and kept from then on.
  */
+import { hashedCharsMax } from '../base/bytes.ts';
 import { hashOf } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { MapStore } from './map-store.ts';
@@ -15,6 +16,8 @@ import { SlabStore } from './slab-store.ts';
 
 /** More elements than that are kept in slabs; below an eighth of it they are objects again. */
 const usualMapMax = 4096;
+/** The same once there was a name that a `Map` does not hash. */
+const unhashedMapMax = 64;
 
 const hashes = 2 ** 32;
 
@@ -23,7 +26,7 @@ export const changedMax = 5000;
 
 export class Elements {
   readonly #seed: number;
-  readonly #mapMax: number;
+  #mapMax: number;
   #store: ElementStore<unknown> = new MapStore();
   #isInSlabs = false;
   #orders: { [order in Order]?: Ranked } = {};
@@ -79,6 +82,7 @@ export class Elements {
   /** As `set`, for a name that is certainly not there. */
   add(name: string, value: string): void {
     if (this.#watching.length > 0) this.#note(name);
+    if (name.length > hashedCharsMax) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
     if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore();
     const element = { name, value, hash: hashOf(name, this.#seed) };
     const item = this.#store.add(element);

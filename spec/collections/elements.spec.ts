@@ -14,6 +14,14 @@ const steps = fc.array(
 );
 
 describe('the elements of a key', () => {
+  it('are found whether their names are longer than a Map hashes, as they come and go', () => {
+    const elements = new Elements(1);
+    const names = Array.from({ length: 100 }, (_, at) => `${at}`.padStart(17_000, 'x'));
+    for (const [at, name] of names.entries()) elements.set(name, `${at}`);
+    for (const [at, name] of names.entries()) expect(elements.delete(name)).to.equal(`${at}`);
+    expect(elements.size).to.equal(0);
+  });
+
   for (const [what, mapMax] of [
     ['as objects', 10_000],
     ['in slabs', 0],

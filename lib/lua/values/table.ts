@@ -8,6 +8,7 @@
  * order in which they came, and kept from then on. It must be there before anything happens that
  * they do not tell: an entry is cleared, or there are list and entries.
  */
+import { hashedCharsMax } from '../../base/bytes.ts';
 import { failOperation } from './failure.ts';
 import { isIndex, Layout } from './layout.ts';
 import { entriesMax, spendBytes } from './machine.ts';
@@ -15,8 +16,6 @@ import { none, type Value } from './value.ts';
 
 /** Up to so many, a look at each is faster than a `Map`. */
 const searchedMax = 8;
-/** V8 hashes longer strings by their length alone, so a `Map` compares all of one length. */
-const hashedCharsMax = 16_383;
 const comparisonBytes = 1024;
 const shortChars = 1000;
 
