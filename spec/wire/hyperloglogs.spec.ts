@@ -45,6 +45,12 @@ const scenarios = {
     PFCOUNT t members
     EXEC
     PFCOUNT u`,
+  'counts of sketches that were written by hand': raw`
+    PFADD m a
+    SETRANGE m 8 "\xff\xff\xff\xff\xff\xff\xff\x7f"
+    PFCOUNT m
+    EVAL "redis.call('SET', 'e', 'HYLL' .. ('\\0'):rep(11) .. '\\128' .. ('\\255'):rep(12288))" 0
+    PFCOUNT e e`,
   'what is no sketch': raw`
     SET s v
     SET long "HYLL\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80"

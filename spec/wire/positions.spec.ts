@@ -22,6 +22,7 @@ const scenarios = {
     GEODIST a a b`,
   'GEOADD, GEOPOS, GEOHASH and GEODIST': raw`
     ${sicily}
+    GEOADD g CH CH CH
     GEOADD g 13.361389 38.115556 Palermo
     GEOADD g CH 13.4 38.1 Palermo 1 1 new
     GEOADD g NX 1 1 Palermo 2 2 newer

@@ -1435,6 +1435,7 @@ export const scenarios: { readonly [title: string]: string } = {
     FUNCTION LIST
     FUNCTION LIST WITHCODE LIBRARYNAME l*
     FUNCTION LIST LIBRARYNAME x*
+    FUNCTION LIST LIBRARYNAME L*
     FUNCTION LIST FOO
     FUNCTION STATS
     FUNCTION LOAD foo

@@ -32,7 +32,8 @@ interface Placement {
 /** `key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]` */
 function readPlacements(args: readonly Buffer[]) {
   const [flags, first] = leadingFlags(args, 2, flagNames);
-  if ((args.length - first) % 3 !== 0 || (flags.has('nx') && flags.has('xx'))) {
+  const count = args.length - first;
+  if (count === 0 || count % 3 !== 0 || (flags.has('nx') && flags.has('xx'))) {
     throw new RedisError(syntaxError);
   }
   const placements: Placement[] = [];

@@ -11,7 +11,7 @@ const rankBits = 50;
 const ranksMax = 64;
 const alpha = 0.7213475204444817;
 
-export function estimated(registers: Uint8Array): number {
+export function estimated(registers: Uint8Array): bigint {
   const counts = new Int32Array(ranksMax);
   for (let at = 0; at < registerCount; at += 1) {
     const rank = byteAt(registers, at);
@@ -21,7 +21,9 @@ export function estimated(registers: Uint8Array): number {
   let sum = registerCount * tau(1 - share(rankBits + 1));
   for (let rank = rankBits; rank >= 1; rank -= 1) sum = (sum + (counts[rank] ?? 0)) * 0.5;
   sum += registerCount * sigma(share(0));
-  return Math.round((alpha * registerCount * registerCount) / sum);
+  const count = Math.round((alpha * registerCount * registerCount) / sum);
+  // Only registers that were written by hand say more; Redis answers the lowest integer then.
+  return count < 2 ** 63 ? BigInt(count) : -(2n ** 63n);
 }
 
 /** x + the sum of x^(2^k) * 2^(k - 1), until that adds nothing. */

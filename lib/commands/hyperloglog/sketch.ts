@@ -53,9 +53,9 @@ export class Sketch {
   }
 
   /** How many different elements were added, roughly. */
-  get count(): number {
+  get count(): bigint {
     const count = this.#bytes.readBigUInt64LE(countAt);
-    return count < 2n ** 63n ? Number(count) : estimated(this.registers);
+    return count < 2n ** 63n ? count : estimated(this.registers);
   }
 
   /** Returns whether that changed anything. */

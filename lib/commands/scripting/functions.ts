@@ -74,7 +74,7 @@ function list(call: Call, args: readonly Buffer[]): Later<Reply> {
   }
   return after(librariesOf(call), (libraries) =>
     [...libraries]
-      .filter(([name]) => pattern === undefined || globMatches(pattern, Buffer.from(name)))
+      .filter(([name]) => pattern === undefined || globMatches(pattern, Buffer.from(name), true))
       .map(([name, { source, library }]) => {
         const functions = [...library.functions.values()].map((one) => {
           return new MapReply([

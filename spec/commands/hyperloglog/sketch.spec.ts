@@ -15,7 +15,7 @@ describe('a HyperLogLog', () => {
   for (const size of [0, 1, 10, 100, 1000, 10_000, 100_000]) {
     it(`counts ${size} different elements within 2 %`, () => {
       const elements = Array.from({ length: size }, (_, at) => at);
-      expect(sketchOf(elements).count).to.be.closeTo(size, size * 0.02);
+      expect(Number(sketchOf(elements).count)).to.be.closeTo(size, size * 0.02);
     });
   }
 
