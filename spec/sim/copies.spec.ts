@@ -17,6 +17,24 @@ describe('a large hash', () => {
     for (const key of keys) expect(await ring.run(0, 'HLEN', `${key}2`)).to.equal(count);
   });
 
+  it('that is a copy is whole for an owner that has missed it, and had asked before', async () => {
+    const directives = { 'hint-quota-bytes': '0' };
+    const ring = await new SimRing(79, { nodes: 3, directives }).found();
+    const keys = Array.from({ length: 12 }, (_, at) => `key${at}`);
+    const fields = Array.from({ length: 1001 }, (_, at) => [at, 'x']).flat();
+    await ring.run(1, 'HSET', 'source', ...fields);
+    for (const key of keys) await ring.run(0, 'HSET', key, 'old', 1);
+    for (const key of keys) await ring.run(0, 'HLEN', key);
+    const mend = ring.split();
+    await ring.time.advance(3000);
+    for (const key of keys) await ring.run(1, 'COPY', 'source', key, 'REPLACE');
+    mend();
+    for (let round = 0; round < 100; round += 1) {
+      await ring.time.advance(50);
+      for (const key of keys) expect(await ring.run(1, 'HLEN', key), key).to.equal(1001);
+    }
+  });
+
   it('that is a copy comes whole to a node that joins, in however many crates', async () => {
     const directives = { quorum: '3 1 1', partitions: '8' };
     const ring = await new SimRing(78, { nodes: 2, machines: 3, directives }).found();

@@ -198,6 +198,8 @@ export class ElementWatch {
     // A unit of this node deletes the key itself, with its last element.
     const isOfUnit = place.changedIn !== undefined;
     if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
+    // What is only forgotten is news to no member. Crates are, though they may not count yet.
+    if (row !== undefined && !this.news.isIdle) this.#tellOf(place);
     // The row before one that is alive may be alive too, and from an earlier life of the key.
     const isThere = isAlive(row);
     const wasThere = isAlive(previous);
@@ -210,9 +212,6 @@ export class ElementWatch {
     if (isThere && !wasThere) this.#came(place, row as Buffer);
     const isGone = wasThere && !isThere && !isOfUnit;
     if (isGone) this.noteIfHollow(headPlaceOf(place));
-    // What is only forgotten is news to no member.
-    const isNews = row !== undefined && !this.news.isIdle;
-    if (isNews) this.#tellOf(place);
   }
 
   #followKey(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
