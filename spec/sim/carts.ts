@@ -15,8 +15,6 @@ import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
 
-/** In which a ring forgets what was removed. */
-const forgetMs = 200_000;
 /** Longer than any run. */
 const ttlSeconds = '100000';
 
@@ -65,12 +63,8 @@ class Shopping {
     this.#random = random;
   }
 
-  async run(): Promise<void> {
-    const shop = (node: number, count: number): Promise<void> => this.#shop(node, count);
-    await this.#errands.amidTrouble(this.#random, shop);
-    if (!this.#random.chance(0.03)) return;
-    await this.#ring.time.advance(forgetMs);
-    await this.#errands.amidTrouble(this.#random, shop);
+  run(): Promise<void> {
+    return this.#errands.visit(this.#random, (node, count) => this.#shop(node, count));
   }
 
   /** What has become of everything once the ring has healed. */

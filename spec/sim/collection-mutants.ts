@@ -168,4 +168,28 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'C14',
+    why: 'the last element that an owner knows takes along those that it has missed',
+    only: 'overwrites',
+    edits: [
+      {
+        file: 'lib/units/emptied-keys.ts',
+        find: 'if (owners === undefined) return true;',
+        replace: 'if (owners === undefined || count > 0) return true;',
+      },
+    ],
+  },
+  {
+    name: 'C15',
+    why: 'the crates of a fill have one hash, and hide each other in their leaf',
+    only: 'overwrites',
+    edits: [
+      {
+        file: 'lib/records/record-hash.ts',
+        find: 'if (!isCrate(storageKey)) return 0;',
+        replace: 'if (at > 0) return 0;',
+      },
+    ],
+  },
 ];

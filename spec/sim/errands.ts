@@ -27,6 +27,12 @@ export const aheadMs = 10_000;
 /** In which a key agrees with elements that two sides have changed. */
 export const tidyMs = 15_000;
 
+/** In which a ring forgets what was removed. */
+const forgetMs = 200_000;
+
+/** Does so many errands at a node. */
+type Client = (node: number, count: number) => Promise<void>;
+
 const troubles = ['cut', 'cut', 'cut', 'crash', 'pause', 'damage', 'join', 'leave'] as const;
 
 /** What is sent over one connection may be told long before what was sent over another. */
@@ -45,6 +51,8 @@ type Play = (errands: Errands, random: SeededRandom) => Promise<Findings>;
 export interface RingKind {
   readonly members?: number;
   readonly quorum?: string;
+  /** False: an owner that was away gets new writes before those that it has missed. */
+  readonly hasHints?: boolean;
 }
 
 /** In every other ring a single owner may write, so that both sides of a split do. */
@@ -57,7 +65,7 @@ export async function runErrands(
   seed: number,
   name: string,
   play: Play,
-  { members = nodes, quorum = '3 2 2' }: RingKind = {},
+  { members = nodes, quorum = '3 2 2', hasHints = true }: RingKind = {},
 ): Promise<Outcome> {
   const random = stream(seed, name);
   const ring = new SimRing(seed, {
@@ -65,6 +73,7 @@ export async function runErrands(
     machines: members + 1,
     directives: {
       ...{ partitions: '8', quorum },
+      ...(!hasHints && { 'hint-quota-bytes': '0' }),
       appendfsync: random.chance(0.5) ? 'always' : 'everysec',
     },
     ...(random.chance(0.5) && { network: { delayMs: unsteadyMs } }),
@@ -123,11 +132,15 @@ export class Errands {
     return this.#members === nodes && this.#damaged === undefined;
   }
 
-  /** Some clients, each with a node and a count of errands, and up to four troubles meanwhile. */
-  async amidTrouble(
-    random: SeededRandom,
-    client: (node: number, count: number) => Promise<void>,
-  ): Promise<void> {
+  /** Some clients, and up to four troubles meanwhile; a few come back after a long time. */
+  async visit(random: SeededRandom, client: Client): Promise<void> {
+    await this.#amidTrouble(random, client);
+    if (!random.chance(0.03)) return;
+    await this.ring.time.advance(forgetMs);
+    await this.#amidTrouble(random, client);
+  }
+
+  async #amidTrouble(random: SeededRandom, client: Client): Promise<void> {
     const clients = Array.from({ length: random.between(3, 6) }, (_, at) => at % this.#members);
     const lasting = Promise.all(clients.map((node) => client(node, random.between(4, 14))));
     for (let trouble = random.below(5); trouble > 0; trouble -= 1) {

@@ -59,6 +59,8 @@ interface Write {
   readonly fromMs: number;
   /** When it was acknowledged. */
   untilMs: number;
+  /** A dump has one element that counts as added by itself, and that clients remove. */
+  readonly dump?: Write;
 }
 
 interface Shown {
@@ -71,10 +73,10 @@ export function simulateOverwrites(seed: number): Promise<Outcome> {
   const play = async (errands: Errands, random: SeededRandom): Promise<Findings> => {
     const writers = new Writers(errands, random);
     await errands.ring.time.run(writers.fill());
-    await errands.amidTrouble(random, (node, count) => writers.write(node, count));
+    await errands.visit(random, (node, count) => writers.write(node, count));
     return { failures: await writers.judge(), counts: new Map([['overwrites', 1]]) };
   };
-  return runErrands(seed, 'overwrites', play, splitRing(seed));
+  return runErrands(seed, 'overwrites', play, { ...splitRing(seed), hasHints: seed % 4 < 2 });
 }
 
 class Writers {
@@ -99,7 +101,9 @@ class Writers {
       await this.#errands.untilUp(node);
       await this.#errands.ask(node, [['EXPIRE', random.pick(keys).name, ttlSeconds]]);
       const verb = random.chance(0.05) ? 'RESTORE' : random.pick(verbs);
-      await this.#send(node, random.pick(keys), verb);
+      const key = random.pick(keys);
+      await this.#send(node, key, verb);
+      if (verb === 'add' && random.chance(0.3)) await this.#send(node, key, 'remove');
     }
   }
 
@@ -110,10 +114,13 @@ class Writers {
     const value = verb === 'remove' ? (last?.value ?? '') : `v${this.#values}`;
     const fromMs = this.#errands.ring.time.nowMs;
     const write: Write = { key: name, verb, value, fromMs, untilMs: never };
-    this.#writes.push(write);
+    const added: Write = { ...write, verb: 'add', value: `${value}+`, dump: write };
+    const writes = verb === 'RESTORE' ? [write, added] : [write];
+    this.#writes.push(...writes);
     const [reply] = await this.#errands.ask(node, [wordsOf(key, write)]);
     if (isWrongType(reply)) this.#writes.splice(this.#writes.indexOf(write), 1);
-    if (typeof reply === 'number' || reply === '+OK') write.untilMs = this.#errands.ring.time.nowMs;
+    if (typeof reply !== 'number' && reply !== '+OK') return;
+    for (const one of writes) one.untilMs = this.#errands.ring.time.nowMs;
   }
 
   async judge(): Promise<string[]> {
@@ -142,7 +149,7 @@ class Writers {
     const writes = this.#writes.filter((write) => write.key === key.name);
     const failures: string[] = [];
     for (const write of writes.filter(({ verb }) => verb !== 'remove' && verb !== 'DEL')) {
-      const others = writes.filter((other) => other !== write);
+      const others = writes.filter((other) => other !== write && other !== write.dump);
       const count = there.filter((one) => `${one}`.split('.')[0] === write.value).length;
       if (count > 0) {
         if (count !== (write.verb === 'RESTORE' ? dumpCount : 1)) {
@@ -166,7 +173,7 @@ function wordsOf(key: Key, { verb, value }: Write): readonly Word[] {
   if (verb === 'add' || verb === 'remove') return key[verb](value);
   if (verb !== 'RESTORE') return verb === 'SET' ? [verb, key.name, value] : [verb, key.name];
   const values = Array.from({ length: dumpCount }, (_, at) => `${value}${padding}${at}`);
-  return [verb, key.name, 0, dumped(key.holding(values)), 'REPLACE'];
+  return [verb, key.name, 0, dumped(key.holding([...values, `${value}+`])), 'REPLACE'];
 }
 
 /** undefined: the answers contradict each other. */
