@@ -5,6 +5,7 @@
 import { after, allOf, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import { merge, type Record } from '../causal/record.ts';
+import { covered, nothingSeen } from '../causal/version-vector.ts';
 import { holdsCollection, showsSame, withoutFlushed } from '../causal/visible.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import { readToDecide } from '../coordinator/reads/deciding-reads.ts';
@@ -136,7 +137,31 @@ export class QuorumDrafts {
       if (row !== undefined) return replica.held(place, row).copy();
     }
     const record = await records.readRecord(place, r, lender);
-    if (!isHere && holdsCollection(record)) await elements.confirm(place, r, lender, enough);
+    if (this.#isBehind(place, record)) await replica.absorb(place, record);
+    const asksNow = !isHere && (holdsCollection(record) || (await this.#hasElements(place)));
+    if (asksNow) await elements.confirm(place, r, lender, enough);
+    elements.hasRead(place);
     return record;
+  }
+
+  /** Whether any live here below a key that shows none: other owners may have removed them. */
+  #hasElements(place: Place): Later<boolean> {
+    const { replica, system } = this.#parts;
+    const areThere = (): boolean => replica.elements.collections.countOf(place) > 0;
+    if (!replica.rows.mayHoldElements(place)) return areThere();
+    return replica.drafts.together([place], system.clock.wallMs(), areThere);
+  }
+
+  /**
+   * Whether this node's row of a key with elements lacks anything of the record. That row says
+   * which elements and crates count. A read does not always repair it: not at an owner that is
+   * still filling itself, nor where it shows the same write.
+   */
+  #isBehind(place: Place, record: Record): boolean {
+    const { replica } = this.#parts;
+    if (!holdsCollection(record) && !replica.rows.mayHoldElements(place)) return false;
+    const row = replica.glance(place);
+    const own = row === undefined ? nothingSeen : replica.held(place, row).vv;
+    return !record.vv.every((dot) => covered(own, dot));
   }
 }

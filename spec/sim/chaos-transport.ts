@@ -30,12 +30,15 @@ export interface Chaos {
 export interface ChaosOptions {
   /** In force now. */
   chaos(): Chaos;
+  /** Kinds of calls that are all lost for now. */
+  readonly withheld: ReadonlySet<number>;
   /** A rare state was reached. */
   mark(name: string): void;
 }
 
 /** A link that has lost something is found out by its silence. */
 const noticedMs = 5000;
+const withheldMs = 200;
 
 export const noChaos: Chaos = { lose: 0, loseAnswer: 0, repeat: 0, delay: 0, delayMaxMs: 0 };
 
@@ -146,6 +149,11 @@ export class ChaosTransport implements Transport {
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
     this.#note(kind, body);
+    if (this.#options.withheld.has(kind)) {
+      const lost = new Deferred<Buffer>();
+      this.#expire(lost, withheldMs);
+      return lost;
+    }
     const chaos = this.#options.chaos();
     const random = this.#random;
     if (chaos === noChaos || !this.#inner.isConnected(peer)) {

@@ -2,6 +2,7 @@
  * What runs have in common whose clients go about their errands while a ring of three has trouble,
  * and which are judged once it has healed (carts.ts, transfers.ts).
  */
+import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import type { Random } from '../../lib/runtime/ports.ts';
 import { loseRows } from './lost-rows.ts';
 import type { Status } from './people.ts';
@@ -157,7 +158,7 @@ export class Errands {
     const kind = random.pick(troubles);
     const { isUp, paused } = this.ring.at(node);
     if (kind === 'cut') this.cutOff(this.#sideOf(node), forMs);
-    else if (kind === 'join') this.join();
+    else if (kind === 'join') this.join(forMs);
     else if (!isUp || paused) return;
     else if (kind === 'damage') this.damage(node, forMs, random);
     else this[kind](node, forMs);
@@ -238,20 +239,27 @@ export class Errands {
     this.counts.set('rows lost', loseRows(this.ring, node, random));
   }
 
-  /** The spare machine joins. A run has one change. */
-  join(): void {
+  /** The spare machine joins. */
+  join(fillMs: number): void {
     const { ring } = this;
-    if (this.#isChanged) return;
-    this.#isChanged = true;
+    if (!this.#beginChange(fillMs)) return;
     this.counts.set('joins', 1);
     void ring.join(ring.machines.length - 1, ring.present);
   }
 
   /** Its process goes on until the run is over. The ring may refuse it. */
-  leave(node: number): void {
-    if (this.#isChanged) return;
+  leave(node: number, fillMs: number): void {
+    if (this.#beginChange(fillMs)) void this.ask(node, [['DYN.RING', 'LEAVE', `n${node + 1}`]]);
+  }
+
+  /** False: a run has one change. For so long new owners get what is written, and nothing older. */
+  #beginChange(fillMs: number): boolean {
+    if (this.#isChanged) return false;
     this.#isChanged = true;
-    void this.ask(node, [['DYN.RING', 'LEAVE', `n${node + 1}`]]);
+    const { withheld, time } = this.ring;
+    withheld.add(peerKinds.transfer);
+    time.timers().after(fillMs, () => withheld.delete(peerKinds.transfer));
+    return true;
   }
 
   /** Stops it cleanly, and starts it again at once. */

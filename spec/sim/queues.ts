@@ -215,7 +215,7 @@ class Workshop {
     const kind = this.#trouble === 'all' ? random.pick(strikes) : this.#trouble;
     const { isUp, paused } = ring.at(node);
     if (kind === 'cut') this.#errands.cutOff([node], forMs);
-    else if (kind === 'join') this.#errands.join();
+    else if (kind === 'join') this.#errands.join(forMs);
     else if (!isUp || paused || kind === 'none') return;
     else if (kind === 'damage') this.#errands.damage(node, forMs, random);
     else this.#errands[kind](node, forMs);

@@ -50,6 +50,8 @@ export class SimRing {
   readonly trace: Trace;
   /** Of calls between nodes, from now on. */
   chaos: Chaos = noChaos;
+  /** Kinds of calls between nodes that are lost, so that work in the background takes its time. */
+  readonly withheld = new Set<number>();
   /** A rare state was reached. */
   onMark: (name: string) => void = () => {};
   /** Copies of machines, and nodes of other rings. */
@@ -364,6 +366,7 @@ export class SimRing {
     const chance = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
     return new ChaosTransport(inner, system.timers, chance, {
       chaos: () => this.chaos,
+      withheld: this.withheld,
       mark: (name) => this.onMark(name),
     });
   }

@@ -40,18 +40,21 @@ const knownMax = 100_000;
 
 export class ElementReads {
   readonly #parts: ElementParts;
-  /** The numbers of other members, by member, own epoch and key. */
+  /** The numbers of other members, by member, own epoch, layout and key. */
   readonly #known = new LinkedMap<string, number>();
   /** First readings that are under way, by the same. */
   readonly #readings = new Map<string, Promise<boolean>>();
+  /** Ids of keys whose own records have not been read since there was news: it is told only once. */
+  readonly #unread = new Set<string>();
 
   constructor(parts: ElementParts) {
     this.#parts = parts;
   }
 
   /**
-   * Settles once `r` owners, this node among them, hold nothing of the elements that it does not;
-   * or fails. True: nor of the key itself, as far as they were asked. `source`: see `DigestReads`.
+   * Settles once `r` owners hold nothing of the elements that this node does not; or fails. It is
+   * one of them only if it owns the key in the layout that is read from. True: nor of the key
+   * itself, as far as they were asked. `source`: see `DigestReads`.
    * `least`: so many are enough if others do not coordinate yet. Those read the collection
    * themselves, so that asking for a large one would take seconds (`catch-up.ts`).
    */
@@ -63,11 +66,13 @@ export class ElementReads {
   ): Later<boolean> {
     const { ring, hedge, replica, damage } = this.#parts;
     if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
+    const owners = ring.ownersOf(head.slot);
+    const own = owners.includes(ring.self) ? 1 : 0;
     const isLarge = replica.elements.collections.countOf(head) >= largeMin;
-    const ready = ring.ownersOf(head.slot).filter((owner) => !isLarge || ring.acts(owner));
+    const ready = owners.filter((owner) => !isLarge || ring.acts(owner));
     const wanted = Math.max(least, Math.min(r, ready.length));
-    const isDoubtful = damage.isPossible && ring.ownersOf(head.slot).length > 1;
-    const needed = Math.max(wanted - 1, source === ring.self && !isDoubtful ? 0 : 1);
+    const isDoubtful = damage.isPossible && owners.length > 1;
+    const needed = Math.max(wanted - own, source === ring.self && !isDoubtful ? 0 : 1);
     if (needed <= 0) return true;
     const done = new Deferred<boolean>();
     let isSame = true;
@@ -76,12 +81,11 @@ export class ElementReads {
     let open = 0;
     let isSourceOpen = source !== ring.self;
     const askNext = (): void => {
-      const owners = ring.ownersOf(head.slot);
       const member = asked.includes(source)
-        ? (ring.nearest(ready, asked) ?? ring.nearest(owners, asked))
+        ? (ring.nearest(ready, asked) ?? ring.nearest(ring.ownersOf(head.slot), asked))
         : source;
       if (member === undefined) {
-        if (open === 0) done.fail(tooFew(Math.max(r, needed + 1), answered + 1));
+        if (open === 0) done.fail(tooFew(Math.max(r, needed + own), answered + own));
         return;
       }
       asked.push(member);
@@ -91,7 +95,7 @@ export class ElementReads {
         patience.cancel();
         open -= 1;
         if (member === source) isSourceOpen = false;
-        if (answered >= needed && !isSourceOpen) done.settle(isSame);
+        if (answered >= needed && !isSourceOpen) done.settle(isSame && !this.#unread.has(head.id));
         // The last answer may be one too few, if another owner has failed before it.
         else if (!isAnswer || open === 0) askNext();
       };
@@ -113,10 +117,18 @@ export class ElementReads {
     return done;
   }
 
+  /** This node has taken over what a quorum holds of the key itself. */
+  hasRead({ id }: Place): void {
+    this.#unread.delete(id);
+  }
+
   /** False: it had nothing new. The first that asks reads everything, and others wait for that. */
   #takeFrom(member: number, head: Place): Later<boolean> {
+    const { ring, replica } = this.#parts;
+    // A new owner may have given up the rows that it had when it owned the key before.
+    const layout = ring.coordinatorsOf(head.slot).includes(ring.self) ? 0 : ring.version;
     // After a failed commit this node may lack what it has told the member itself.
-    const name = `${member} ${this.#parts.replica.actors.epoch} ${head.id}`;
+    const name = `${member} ${replica.actors.epoch} ${layout} ${head.id}`;
     const underWay = this.#readings.size === 0 ? undefined : this.#readings.get(name);
     return after(underWay, () => {
       const known = this.#known.get(name);
@@ -141,7 +153,7 @@ export class ElementReads {
       // So much is new that everything is sent, but this node may have heard of it in another way.
       if (hasMore) return this.#readAll(member, head, name);
       return this.#merge(this.#parts.ring.idOf(member), head, elements).then(() => {
-        this.#remember(name, number);
+        this.#remember(name, head, number);
         return true;
       });
     });
@@ -162,7 +174,7 @@ export class ElementReads {
       if (next.number !== number) return this.#readAll(member, head, name);
       page = next;
     }
-    this.#remember(name, number);
+    this.#remember(name, head, number);
     return true;
   }
 
@@ -182,7 +194,12 @@ export class ElementReads {
     }
   }
 
-  #remember(name: string, number: number): void {
+  #remember(name: string, { id }: Place, number: number): void {
+    if (this.#unread.size >= knownMax) {
+      this.#known.clear();
+      this.#unread.clear();
+    }
+    this.#unread.add(id);
     this.#known.set(name, number);
     const { size, oldest } = this.#known;
     if (size > knownMax && oldest !== undefined) this.#known.delete(oldest.key);
