@@ -8,6 +8,7 @@ import { argument } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 
 const ownersDown = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
+const tracked = 'ERR a connection that tracks contexts can run this only at an owner of its keys';
 
 export function noOwnerOfAll(what: 'command' | 'function' | 'script'): string {
   return `CROSSSLOT no node owns all keys of this ${what}: give them one {hash tag} in their names`;
@@ -26,7 +27,9 @@ export function refusingApart(
 ): Handler {
   return (call, args) => {
     call.ports.members.requireAll('units', argument(args, 0).toString().toUpperCase());
-    const { db } = call.session;
+    const { db, contexts } = call.session;
+    const node = call.ports.units.nodeFor(db, keysOf(args));
+    if (contexts !== undefined && typeof node === 'object') throw new RedisError(tracked);
     const keys = keysOf(args).map((key) => ({ db, key }));
     return refuseApart(call, keys, text);
   };

@@ -124,6 +124,8 @@ export interface UnitTerms {
   readonly looksUp?: LookUp | undefined;
   /** The key that gets elements, if the others only give some. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
+  /** It uses no contexts, so another node may run it for a connection that tracks them. */
+  readonly travels?: boolean;
 }
 
 /**
@@ -134,7 +136,7 @@ export function asUnit(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   apart: Handler = handler,
-  { looksUp, targetOf }: UnitTerms = {},
+  { looksUp, targetOf, travels }: UnitTerms = {},
 ): Handler {
   const run = (call: Call, args: readonly Buffer[], movesLeft: number): Later<Reply> => {
     if (call.unit !== undefined) return handler(call, args);
@@ -146,7 +148,9 @@ export function asUnit(
     if (node === 'several') return apart(call, copiedAll(args));
     if (node !== 'here' && !call.settledHere) {
       if (contexts === undefined) return delegateOne(call, node, args, keys);
-      if (!ports.units.mayRunHere(db, keys)) return apart(call, copiedAll(args));
+      if (!ports.units.mayRunHere(db, keys)) {
+        return travels ? delegateOne(call, node, args, keys) : apart(call, copiedAll(args));
+      }
     }
     let kept = args;
     const { r, w } = session;
@@ -169,7 +173,8 @@ export function onlyAsUnit(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   looksUp?: LookUp,
 ): Handler {
-  return asUnit(handler, keysOf, refusingApart(keysOf, noOwnerOfAll('command')), { looksUp });
+  const apart = refusingApart(keysOf, noOwnerOfAll('command'));
+  return asUnit(handler, keysOf, apart, { looksUp, travels: true });
 }
 
 /** Has the peer run one command, whose keys these are. */

@@ -89,6 +89,23 @@ describe('keys that no node owns all of', () => {
     expect(next).to.have.nested.property('[1][0][0]', 'b');
   });
 
+  it('are each served at any node, to a connection that tracks contexts too', async () => {
+    const session = ring.session(1);
+    const ask = (...words: readonly (string | number)[]): Promise<unknown> =>
+      ring.time.run(ring.begin(1, session, ...words));
+    await ask('DYN.CONTEXT', 'TRACK', 'ON');
+    const scripts = new Set<unknown>();
+    for (const key of all('tracked')) {
+      expect(await ask('HSET', key, 'field', 'value'), key).to.equal(1);
+      expect(await ask('HVALS', key), key).to.deep.equal(['value']);
+      scripts.add(await ask('EVAL', 'return 1', 1, key));
+    }
+    expect([...scripts]).to.have.members([
+      1,
+      '-ERR a connection that tracks contexts can run this only at an owner of its keys',
+    ]);
+  });
+
   it('give items to each other', async () => {
     let to = 'done';
     while ((await run('EVAL', 'return 1', 2, 'wait', to)) === 1) to = `${to}:`;
