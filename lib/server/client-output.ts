@@ -49,6 +49,13 @@ export class ClientOutput {
     if (chunks.length > 1) socket.uncork();
   }
 
+  /** Call it before a request begins: it may wait for ever, and earlier parcels must not. */
+  noteAnswered({ parcels }: Session): void {
+    if (parcels === undefined || parcels.length === 0) return;
+    const { placesCount, reserved } = this.replies;
+    if (placesCount === 0) this.#delivering = { count: parcels.length, places: reserved };
+  }
+
   /** Call it after `flush`: confirms what was taken for the client and has left with a reply. */
   confirmDelivered(session: Session): void {
     const { parcels } = session;

@@ -303,6 +303,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
       return false;
     }
     this.#held = undefined;
+    this.#output.noteAnswered(this.session);
     this.#isStarting = true;
     const reply = dispatch.execute(this.session, request, command);
     this.#isStarting = false;

@@ -314,6 +314,22 @@ describe('RESP server', () => {
       expect(told).to.deep.equal(['b had', 'e back']);
     });
 
+    it('counts what was taken as delivered while the next request waits', async () => {
+      await start();
+      const client = await connect();
+      const told: string[] = [];
+      client.send('ALONE pop\r\nALONE wait\r\n');
+      await until(() => server.dispatch.isOpen('pop'));
+      const giveBack = (): void => void told.push('back');
+      const parcel = { label: Buffer.of(), confirm: () => told.push('had'), giveBack };
+      onlyClient().session.expects(parcel);
+      server.dispatch.answer('pop');
+      await client.nextReplies(1);
+      expect(server.dispatch.isOpen('wait')).to.equal(true);
+      expect(told).to.deep.equal(['had']);
+      server.dispatch.answer('wait');
+    });
+
     it('begins nothing for a client that has gone while the process stood still', async () => {
       await start();
       const [gone, waiting] = [await connect(), await connect()];
