@@ -8,6 +8,7 @@ import { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { RedisError } from '../base/errors.ts';
 import type { Stamp } from '../causal/record.ts';
+import { stampOf } from '../causal/stamp-clock.ts';
 import { askAll } from './common/ask-all.ts';
 import type { AskingParts, Parts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
@@ -20,17 +21,23 @@ export interface FlushRequest {
 
 type FlushParts = AskingParts & Pick<Parts, 'counts' | 'newestStamp' | 'replica' | 'store'>;
 
+/**
+ * A member decides on what was there until the flush reaches it. What it writes in so many
+ * milliseconds is hidden as well: else an INCR would carry the old value over.
+ */
+const onItsWayMs = 250;
+
 export async function flushRing(parts: FlushParts, dbs: readonly number[]): Promise<void> {
   const newest = await newestOfRing(parts, dbs);
   await sendFlush(parts, { dbs, stamp: 1 + newest });
 }
 
 /**
- * The highest stamp that any member has given out. Refuses if too few members are there to empty
- * these databases.
+ * The highest stamp that any member gives out before it hears of a flush that is sent now. Refuses
+ * if too few members are there to empty these databases.
  */
 export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Stamp> {
-  const { ring, store, counts, settings } = parts;
+  const { ring, store, counts, settings, system } = parts;
   if (store.state === 'fenced') {
     throw new RedisError(
       `CLUSTERDOWN need ${ring.active.length} members, this one takes no writes`,
@@ -48,7 +55,10 @@ export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): P
     decode: decodeStamp,
     timeoutMs: settings().timeoutMs / 2,
   });
-  return Math.max(...newest.map(({ answer }) => answer));
+  // A member that is cut off would lose writes that it takes after the flush is answered.
+  const areAll = newest.length >= ring.active.length;
+  const ahead = areAll ? stampOf(system.clock.wallMs() + onItsWayMs) : 0;
+  return Math.max(ahead, ...newest.map(({ answer }) => answer));
 }
 
 /** In force at this node at once; settles when all members that are there have confirmed. */

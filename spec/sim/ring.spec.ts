@@ -75,6 +75,24 @@ describe('a simulated ring', () => {
     for (const node of ring.present) expect(await ring.run(node, 'DBSIZE')).to.equal(0);
   });
 
+  it('lets no counter carry its value over a flush', async () => {
+    const ring = await found(83, { nodes: 3 });
+    const keys = [...'abcdefghi'];
+    const count = async (key: string, at: number): Promise<void> => {
+      const session = ring.session(at % 3);
+      for (let left = 50; left > 0; left -= 1) await ring.begin(at % 3, session, 'INCR', key);
+    };
+    for (let waitMs = 1; waitMs < 10; waitMs += 1) {
+      for (const key of keys) await ring.run(0, 'SET', key, 1_000_000);
+      const counting = Promise.all(keys.map(count));
+      await ring.time.advance(waitMs);
+      expect(await ring.run(0, 'FLUSHDB')).to.equal('+OK');
+      await ring.time.run(counting);
+      for (const key of keys) expect(Number(await ring.run(1, 'GET', key)), key).to.be.below(51);
+      await ring.time.advance(1000);
+    }
+  });
+
   it('takes no writes at a node whose clock is wrong, and FLUSHALL leaves nothing', async () => {
     const ring = await new SimRing(31, { nodes: 3 }).found();
     const machine = ring.at(1);
