@@ -192,4 +192,16 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'C16',
+    why: 'a node decides on elements under an old record of their key, or under none',
+    only: 'overwrites',
+    edits: [
+      {
+        file: 'lib/units/quorum-drafts.ts',
+        find: 'if (this.#isBehind(place, record))',
+        replace: 'if (this.#isBehind(place, record) && r < 0)',
+      },
+    ],
+  },
 ];

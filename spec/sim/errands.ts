@@ -2,6 +2,7 @@
  * What runs have in common whose clients go about their errands while a ring of three has trouble,
  * and which are judged once it has healed (carts.ts, transfers.ts).
  */
+import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
 import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import type { Random } from '../../lib/runtime/ports.ts';
 import { loseRows } from './lost-rows.ts';
@@ -52,7 +53,7 @@ type Play = (errands: Errands, random: SeededRandom) => Promise<Findings>;
 export interface RingKind {
   readonly members?: number;
   readonly quorum?: string;
-  /** False: an owner that was away gets new writes before those that it has missed. */
+  /** False: an owner that was away gets what it has missed only once all trouble is over. */
   readonly hasHints?: boolean;
 }
 
@@ -86,6 +87,7 @@ export async function runErrands(
   const startedMs = ring.time.nowMs;
   try {
     await ring.found();
+    if (!hasHints) ring.withheld.add(syncKinds.roots);
     const errands = new Errands(ring, members);
     const found = await play(errands, random);
     failures.push(...found.failures);
@@ -302,6 +304,7 @@ export class Errands {
 
   async #endTrouble(): Promise<void> {
     const { ring } = this;
+    ring.withheld.clear();
     for (const a of ring.machines.keys()) for (const b of ring.machines.keys()) ring.mend(a, b);
     const areUp = (): boolean => {
       for (const node of ring.present) {
