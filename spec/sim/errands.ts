@@ -264,9 +264,10 @@ export class Errands {
     return true;
   }
 
-  /** Stops it cleanly, and starts it again at once. */
-  restart(node: number): void {
-    void this.ring.stop(node).then(() => this.#startAgain(node));
+  /** Stops it cleanly, and starts it again after a while. */
+  restart(node: number, forMs = 0): void {
+    const away = this.ring.stop(node).then(() => this.sleep(forMs));
+    void away.then(() => this.#startAgain(node));
   }
 
   /** Unless it is already on its way, because the run is over (`settled`). */

@@ -111,7 +111,8 @@ interface Addition {
 
 /** In every other ring a single owner may write, so that all sides of a split do. */
 export function simulateQueues(seed: number): Promise<Outcome> {
-  const kind = seed % 2 === 0 ? { quorum: '3 1 1', sides: nodes } : { sides: 2 };
+  const kind =
+    seed % 2 === 0 ? { quorum: '3 1 1', sides: nodes } : { sides: 2, hasHints: seed % 4 === 1 };
   const play = (errands: Errands, random: SeededRandom): Promise<Findings> =>
     new Workshop(errands, random, kind.sides).play();
   return runErrands(seed, 'queues', play, kind);
@@ -125,6 +126,8 @@ class Workshop {
   readonly #trouble: Trouble;
   readonly #name: string;
   readonly #kind: Kind;
+  /** Of all errands: below a half the queues are often empty. */
+  readonly #addShare: number;
   readonly #additions = new Map<string, Addition>();
   readonly #failures: string[] = [];
   readonly #counts = new Map<string, number>();
@@ -136,6 +139,7 @@ class Workshop {
     this.#trouble = random.pick(troubles);
     this.#name = random.pick(Object.keys(kinds));
     this.#kind = kinds[this.#name] as Kind;
+    this.#addShare = random.pick([0.6, 0.6, 0.45]);
   }
 
   async play(): Promise<Findings> {
@@ -167,7 +171,8 @@ class Workshop {
       await this.#errands.untilUp(node);
       const key = this.#random.pick(keys);
       if (this.#random.chance(0.1)) await this.#writeAgain(node, key);
-      await (this.#random.chance(0.6) ? this.#add(node, key) : this.#take(node, key));
+      const adds = this.#random.chance(this.#addShare);
+      await (adds ? this.#add(node, key) : this.#take(node, key));
     }
   }
 
@@ -227,6 +232,12 @@ class Workshop {
     return JSON.stringify(await this.#errands.ask(node, requests));
   }
 
+  /** Whether nothing fails. With a single owner for each read, one that was away does. */
+  get #isOrderly(): boolean {
+    const isPlanned = ['restart', 'join', 'leave'].includes(this.#trouble);
+    return this.#trouble === 'none' || (isPlanned && this.#sides < nodes);
+  }
+
   #judge(answers: readonly unknown[]): void {
     for (const [at, key] of keys.entries()) {
       const there = this.#kind.elements(answers[2 * at]);
@@ -239,7 +250,7 @@ class Workshop {
         const { element, isAcknowledged, times } = addition;
         const isThere = there.includes(element);
         if (isAcknowledged && times === 0 && !isThere) lost.push(element);
-        const most = this.#trouble === 'none' ? 1 : this.#sides;
+        const most = this.#isOrderly ? 1 : this.#sides;
         const total = times + (isThere && this.#kind.remove === undefined ? 1 : 0);
         if (total > most) this.#failures.push(`C3: ${element} was given ${times} times`);
         if (total > 1) this.#count(`twice, ${this.#trouble}`);
