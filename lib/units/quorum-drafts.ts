@@ -2,6 +2,7 @@
  * What a unit of work over a ring decides on: what a quorum holds of its keys, together with what
  * this node holds by the time of the decision.
  */
+import { RedisError, StoreError } from '../base/errors.ts';
 import { after, allOf, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import { merge, type Record } from '../causal/record.ts';
@@ -12,6 +13,7 @@ import { readToDecide } from '../coordinator/reads/deciding-reads.ts';
 import type { DigestReads } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
+import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import type { OpenDraft } from '../replica/draft.ts';
 import { doesWithoutIn, type LookUp } from '../replica/look-up.ts';
@@ -137,11 +139,20 @@ export class QuorumDrafts {
       if (row !== undefined) return replica.held(place, row).copy();
     }
     const record = await records.readRecord(place, r, lender);
-    if (this.#isBehind(place, record)) await replica.absorb(place, record);
+    if (this.#isBehind(place, record)) await this.#takeOver(place, record);
     const asksNow = !isHere && (holdsCollection(record) || (await this.#hasElements(place)));
     if (asksNow) await elements.confirm(place, r, lender, enough);
     elements.hasRead(place);
     return record;
+  }
+
+  async #takeOver(place: Place, record: Record): Promise<void> {
+    try {
+      await this.#parts.replica.absorb(place, record);
+    } catch (error) {
+      // This node cannot keep what others hold, so another owner has to decide.
+      throw error instanceof StoreError ? new RedisError(ceased) : error;
+    }
   }
 
   /** Whether any live here below a key that shows none: other owners may have removed them. */

@@ -33,13 +33,13 @@ describe('the elements of a key that another owner holds', () => {
       answers.push(Promise.resolve(reads.confirm(head, 2)));
       await world.time.advance(3);
     }
-    const [first, ...others] = await world.time.run(Promise.all(answers));
-    expect(first, 'the first one has heard news').to.equal(false);
-    expect(others.at(-1), 'the last one has not').to.equal(true);
+    const areSame = await world.time.run(Promise.all(answers));
+    expect(areSame, 'there was news, and the key itself is unread').to.not.include(true);
     const pages = 3;
     expect(asked()).to.be.at.most(2 * pages + answers.length);
 
     const before = asked();
+    reads.hasRead(head);
     expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(true);
     expect(asked()).to.equal(before + 1);
     const last = await world.time.run(

@@ -44,7 +44,7 @@ export class ElementReads {
   readonly #known = new LinkedMap<string, number>();
   /** First readings that are under way, by the same. */
   readonly #readings = new Map<string, Promise<boolean>>();
-  /** Ids of keys whose own records have not been read since there was news: it is told only once. */
+  /** Ids of keys whose own records are unread since there was news, which is told only once. */
   readonly #unread = new Set<string>();
 
   constructor(parts: ElementParts) {
