@@ -3,7 +3,8 @@
  * The removal is stored before the client is answered, and any node may die in between. So all
  * owners of the key keep what was taken until the client's node tells them that the answer is
  * written. What is not delivered in time goes back where it was: it may be had twice then. The node
- * that has decided keeps it in its storage too, because it may die before another one has heard.
+ * that has decided keeps it in its storage too, because it may die before another one has heard;
+ * the others do once it is overdue.
  *
  *   first owner --removal, with the parcel--> the other owners
  *               --answer, with its label----> node of the client --delivered--> all owners
@@ -29,6 +30,8 @@ import { encodeCommit } from './unit-messages.ts';
 const keptMax = 100_000;
 /** The time between two owners that put back the same: the later one hears of it and need not. */
 const apartMs = 1000;
+/** Most are delivered long before. */
+const overdueMs = 200;
 
 type ParcelParts = AskingParts &
   Pick<Parts, 'counts' | 'newestStamp' | 'replica' | 'store' | 'succession'>;
@@ -62,6 +65,8 @@ export class Parcels {
   readonly #units: () => Pick<Units, 'run'>;
   readonly #due: DelayLine;
   readonly #kept = new Map<number, Kept>();
+  /** The numbers of those that other nodes have sent lately. */
+  readonly #unstored: number[] = [];
   /** Delivered lately: a parcel may arrive after that news, or once more. */
   #delivered = new Set<number>();
   #deliveredBefore = new Set<number>();
@@ -104,8 +109,22 @@ export class Parcels {
 
   /** Until it is delivered. */
   keep(number: number, taken: readonly Taken[]): void {
-    this.#keep(number, { taken, stamp: this.#stampOf(taken) });
+    if (!this.#keep(number, { taken, stamp: this.#stampOf(taken) })) return;
+    if (this.#unstored.length === 0) this.#parts.system.timers.after(overdueMs, this.#storeOverdue);
+    this.#unstored.push(number);
   }
+
+  /** Once their time has passed for the youngest of them too. */
+  readonly #storeOverdue = (): void => {
+    const numbers = this.#unstored.splice(0).filter((number) => this.#kept.has(number));
+    if (numbers.length === 0) return;
+    this.#parts.system.timers.after(overdueMs, () => {
+      for (const number of numbers) {
+        const kept = this.#kept.get(number);
+        if (kept !== undefined) this.#stored.add({ number, taken: kept.taken, stamp: kept.stamp });
+      }
+    });
+  };
 
   /** False if it is known already, or there is no room. */
   #keep(number: number, { taken, stamp }: Contents, isLeftOver = false): boolean {

@@ -1,5 +1,5 @@
 /**
- * The parcels (parcels.ts) that this node has packed, in its storage: each is written ahead of the
+ * Parcels (parcels.ts) in the storage. One that this node has packed is written ahead of the
  * removal of its elements, so no crash leaves the removal without it.
  *
  *   u8 version (1) | number u48 | stamp | what was taken (parcel-messages.ts)
@@ -58,6 +58,7 @@ export class StoredParcels {
   }
 
   add({ number, stamp, taken }: StoredParcel): void {
+    if (this.#keys.has(number)) return;
     const { store, system } = this.#parts;
     const key = this.#freeKeys.pop() ?? numbered(families.parcel, this.#keyCount++, emptyBytes);
     const head = new ByteWriter(usualBytes).byte(version).u48(number).stamp(stamp);

@@ -69,6 +69,28 @@ describe('an element on its way to its client', () => {
     });
   }
 
+  it('is not lost when the first owner dies, and the others before they put it back', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [first = 0, ...others] = owners.map((name) => Number(name.slice(1)) - 1);
+    for (const delayMs of [0.5, 1, 1.5, 2, 3]) {
+      await ring.run(first, 'RPUSH', 'queue', 'job');
+      await ring.time.advance(100);
+      let got: unknown;
+      ring.begin(first, ring.session(first), 'LPOP', 'queue').listen((value) => {
+        got = value;
+      }, nothing);
+      await ring.time.advance(delayMs);
+      ring.crash(first, 'power');
+      await ring.time.advance(700);
+      for (const other of others) ring.crash(other, 'process');
+      await ring.startAll();
+      await ring.time.advance(2 * backMs);
+      const left = await ring.run(first, 'LRANGE', 'queue', 0, -1);
+      if (got === undefined) expect(left, `after ${delayMs} ms`).to.deep.equal(['job']);
+      await ring.run(first, 'DEL', 'queue');
+    }
+  });
+
   it('is not lost when its removal is stored, and no other owner has heard of it', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, ...others] = owners.map((name) => Number(name.slice(1)) - 1);
