@@ -6,7 +6,7 @@
  * in the order of their ids, and there in the order of the slots. So two units never wait for
  * each other. A loan ends by itself, for its borrower before its lender: a borrower that has died
  * or was paused holds up no other unit, and decides nothing. One that is still at work renews it:
- * thousands of keys take their time to be read.
+ * thousands of keys take their time to be read, and thousands of commands to be run.
  */
 import { RedisError } from '../base/errors.ts';
 import { after, Deferred, type Later, nothing } from '../base/later.ts';
@@ -75,7 +75,7 @@ export interface Loan {
   readonly id: number;
   /** Whether the borrower may still decide. */
   isInForce(): boolean;
-  /** Settles once the lenders have answered. It happens by itself while the event loop is free. */
+  /** Settles once the lenders have answered. It also happens by itself. */
   renew(): Later<unknown>;
   /** The member that has lent a key, and has decided all its writes so far. */
   lenderOf(place: Place): number | undefined;
@@ -141,7 +141,7 @@ export class Borrower {
   }
 
   async #takeInOrder(places: readonly Place[]): Promise<Loan> {
-    const { ring, succession, system } = this.#parts;
+    const { ring, succession, system, transport } = this.#parts;
     const byOwner = new Map<number, Place[]>();
     for (const place of places) {
       const owner = ownerRoutes(this.#parts, place)[0] ?? ring.self;
@@ -176,7 +176,11 @@ export class Borrower {
     const renew = (): Later<unknown> => this.#renew(id, endsAtMs);
     if (endsAtMs.size > 0) {
       const timer = system.timers.every(useMs(this.#parts) / renewals, () => void renew());
-      ends.push(() => timer.cancel());
+      const renewNow = (): void => {
+        void renew();
+        transport.flush();
+      };
+      ends.push(() => timer.cancel(), succession.onLongTurn(renewNow));
     }
     const isInForce = (): boolean => {
       const nowMs = system.clock.monotonicMs();

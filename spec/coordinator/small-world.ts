@@ -263,6 +263,7 @@ export class SmallNode {
         hasCeasedSince: () => false,
         stoodStillSince: () => false,
         goesOn: () => undefined,
+        onLongTurn: () => () => undefined,
         isElsewhere: (heldMs = 0) => heldMs > 600,
       },
       holdBack: new HoldBack({

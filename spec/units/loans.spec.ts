@@ -6,10 +6,16 @@ import { ceased } from '../../lib/coordinator/succession/succession.ts';
 import { UnderWay } from '../../lib/coordinator/succession/under-way.ts';
 import { Locator } from '../../lib/records/place.ts';
 import type { Handler } from '../../lib/transport/transport.ts';
-import { Lender } from '../../lib/units/loans.ts';
+import { Borrower, Lender } from '../../lib/units/loans.ts';
 import { unitKinds } from '../../lib/units/peer-kinds.ts';
-import { encodeCommit, encodeLend, encodeLoan } from '../../lib/units/unit-messages.ts';
+import {
+  encodeCommit,
+  encodeLend,
+  encodeLoan,
+  encodeWaited,
+} from '../../lib/units/unit-messages.ts';
 import { UnitService, type UnitServicePorts } from '../../lib/units/unit-service.ts';
+import { SmallWorld } from '../coordinator/small-world.ts';
 import { ManualTime } from '../support/manual-time.ts';
 
 const settings = () => ({ timeoutMs: 5000 });
@@ -145,5 +151,37 @@ describe('keys that were lent', () => {
     ask(unitKinds.giveBack, encodeLoan(1));
     await new Promise(setImmediate);
     expect(lent.areOpen).to.equal(true);
+  });
+});
+
+describe('keys that were borrowed', () => {
+  it('are asked for anew in a turn that takes long, until they are given back', async () => {
+    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
+    const [a, b] = [world.node('a'), world.node('b')];
+    const isLender = a.parts.ring.coordinatorOf(place.slot) === a.parts.ring.self;
+    const { parts } = isLender ? b : a;
+    const listeners = new Set<() => void>();
+    const onLongTurn = (listener: () => void) => {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    };
+    const sent: (number | 'flush')[] = [];
+    const transport = {
+      call: (_: string, kind: number) => {
+        sent.push(kind);
+        const answer = new Deferred<Buffer>();
+        answer.settle(encodeWaited(0));
+        return answer;
+      },
+      flush: () => void sent.push('flush'),
+    } as unknown as typeof parts.transport;
+    const succession = { ...parts.succession, onLongTurn };
+    const ports = { lent: new Gates(), apart: new Gates(), settled: () => undefined };
+    const loan = await new Borrower({ ...parts, succession, transport }, ports).take([place]);
+    for (const listener of listeners) listener();
+    loan.giveBack();
+    expect(sent).to.deep.equal([unitKinds.lend, unitKinds.renew, 'flush', unitKinds.giveBack]);
+    expect(listeners.size).to.equal(0);
+    await world.end();
   });
 });

@@ -90,7 +90,7 @@ export interface Parts {
   readonly succession: Pick<
     Succession,
     | ('isChanging' | 'isElsewhere' | 'isLending' | 'isServing' | 'isServingSoon')
-    | ('run' | 'goesOn' | 'hasCeasedSince' | 'stoodStillSince')
+    | ('run' | 'goesOn' | 'onLongTurn' | 'hasCeasedSince' | 'stoodStillSince')
   >;
   /** Keeps the order of what is sent to other coordinators. */
   readonly holdBack: HoldBack;

@@ -95,6 +95,7 @@ export class Succession {
   isWaking = false;
   #ranAtMs = 0;
   #shownAtMs = 0;
+  readonly #longTurnListeners = new Set<() => void>();
   /** Of the turn that this process is in, or of the latest ones. */
   #steps = 0;
   /** When this process last went on after a standstill. */
@@ -195,6 +196,13 @@ export class Succession {
     this.#shownAtMs = nowMs;
     this.#look();
     transport.showLife();
+    for (const listener of this.#longTurnListeners) listener();
+  }
+
+  /** `listener` is called with each of those signs, until the answer is called. */
+  onLongTurn(listener: () => void): () => void {
+    this.#longTurnListeners.add(listener);
+    return () => void this.#longTurnListeners.delete(listener);
   }
 
   /** Whether a request that was held up for so long may have been begun anew at another node. */
