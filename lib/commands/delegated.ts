@@ -218,7 +218,7 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
 /** The sender has checked the same, by its version of the table. */
 function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
   const entry = commands.find(args);
-  if (entry === undefined || !(entry.row.ofMembers || mayTravel({ entry, args }))) {
+  if (entry === undefined || !(entry.row.ofMembers || isOfRing({ entry, args }))) {
     throw new RedisError(unknownCommand(args));
   }
   if (!entry.accepts(args.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
@@ -229,6 +229,17 @@ function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedC
 export function mayTravel({ entry, args }: QueuedCommand): boolean {
   const { keys, keyCountAt, keysBehind } = entry.row;
   return (keys ?? keyCountAt ?? keysBehind) !== undefined && entry.pathOf(args) !== 'local';
+}
+
+const ofAllKeys = new Set([
+  ...['select', 'flushdb', 'flushall', 'dbsize', 'keys', 'scan', 'randomkey'],
+  ...['publish', 'spublish'],
+]);
+
+/** As `mayTravel`, with those that name no key, but act on the ring or on the commands behind. */
+export function isOfRing(command: QueuedCommand): boolean {
+  const { row, fullName } = command.entry;
+  return mayTravel(command) || row.group === 'scripting' || ofAllKeys.has(fullName);
 }
 
 export function encodeBatch(batch: DelegatedBatch): Buffer {

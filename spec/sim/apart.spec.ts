@@ -127,3 +127,35 @@ describe('keys that no node owns all of', () => {
     expect(await run('LRANGE', 'wait', 0, -1)).to.deep.equal(['stays']);
   });
 });
+
+describe('a transaction with commands that name no key, at a node that owns none', () => {
+  let ring: SimRing;
+  before(async () => {
+    ring = await new SimRing(62, { nodes: 5 }).found();
+  });
+
+  for (const other of ['PUBLISH news 1', 'PING', 'SELECT 0', 'CLIENT GETNAME']) {
+    it(`is one unit: of clients that watch a key one wins, with ${other}`, async () => {
+      const clients = [...ring.present, ...ring.present].map((node) => ring.connect(node));
+      await ring.run(0, 'DEL', 'winners');
+      await ring.time.run(Promise.all(clients.map((client) => client.send('WATCH', 'winners'))));
+      const answers = clients.map((client) => {
+        for (const line of ['MULTI', other, 'INCR winners']) client.send(...line.split(' '));
+        return client.send('EXEC');
+      });
+      const won = (await ring.time.run(Promise.all(answers))).filter(Array.isArray);
+      expect(won.map(([, count]) => count)).to.deep.equal([1]);
+    });
+  }
+
+  it('answers each command in its place, and leaves the connection as they have', async () => {
+    for (const node of ring.present) {
+      const client = ring.connect(node);
+      const lines =
+        'MULTI,CLIENT SETNAME me,SELECT 3,FLUSHDB,SET k v,ECHO x,DBSIZE,EXEC,GET k,CLIENT GETNAME';
+      const sent = lines.split(',').map((line) => client.send(...line.split(' ')));
+      const answers = await ring.time.run(Promise.all(sent));
+      expect(answers.slice(-3)).to.deep.equal([['+OK', '+OK', '+OK', '+OK', 'x', 1], 'v', 'me']);
+    }
+  });
+});

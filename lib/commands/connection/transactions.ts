@@ -6,10 +6,9 @@
  * The writes of a batch are started in one go, so that they share a commit: a command waits for
  * those before it only where it would on a connection of its own.
  *
- * Over a ring a batch runs at the first healthy owner of all its keys, which it is sent to. Where
- * that is several nodes, or a command speaks of this node or this connection, it runs here, in
- * order, but others may come in between: to hold slots here while waiting for other nodes, which do
- * the same, would be a deadlock.
+ * Over a ring a batch runs at an owner of all its keys, which it is sent to. Where there is none it
+ * runs here, in order, but others may come in between: to hold slots here while waiting for other
+ * nodes, which do the same, would be a deadlock.
  *
  * Slots don't depend on the db, so holding all keys under the db of the connection also holds those
  * that were watched in another.
@@ -26,7 +25,7 @@ import { nextTurn } from '../../runtime/in-turns.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
 import type { Call, Command } from '../command.ts';
-import { delegate, mayTravel } from '../delegated.ts';
+import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteDenial } from '../denials.ts';
 import { abortedByErrors } from '../errors.ts';
 import { readEach } from '../fan-out.ts';
@@ -151,9 +150,26 @@ function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Reply> {
   if (session.contexts === undefined && queue.every(mayTravel)) {
     return delegateAll(call, node, watched, queue);
   }
-  return ports.units.mayRunHere(db, keys)
-    ? execTogether(call, batch, elsewhere)
+  if (ports.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
+  return session.contexts === undefined && ports.members.allCan('keyless-batches')
+    ? delegateSome(call, node, batch)
     : execApart(call, watched, queue, keys);
+}
+
+/** What speaks of this node or this connection runs here, once the peer has run the rest. */
+async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch): Promise<Reply> {
+  const reply = await delegateAll(call, peer, watched, queue.filter(isOfRing));
+  if (!Array.isArray(reply)) return reply;
+  const theirs: IterableIterator<Reply> = reply.values();
+  const here = { ...call, batched: true };
+  const replies: Reply[] = [];
+  for (const command of queue) {
+    const { entry, args } = command;
+    const answer = isOfRing(command) ? (theirs.next().value ?? null) : await entry.run(here, args);
+    if (entry.fullName === 'select') await entry.runUncounted(here, args);
+    replies.push(answer instanceof NoReply ? ok : answer);
+  }
+  return replies;
 }
 
 function delegateAll(

@@ -42,6 +42,7 @@ const capabilities = [
   'stretches',
   'cursors',
   'shared-parcels',
+  'keyless-batches',
 ] as const;
 export type Capability = (typeof capabilities)[number];
 
