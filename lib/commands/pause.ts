@@ -26,6 +26,10 @@ export class Pause {
     return this.#over;
   }
 
+  get isOn(): boolean {
+    return this.#mode !== 'none';
+  }
+
   /** How many connections wait. */
   get count(): number {
     return this.#waiting.size;

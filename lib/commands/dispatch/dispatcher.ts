@@ -110,6 +110,8 @@ export class Dispatcher implements Dispatch {
 
   overlaps(session: Session, args: readonly Buffer[], entry = this.find(args)): Overlap {
     if (session.inFlight?.isCrowded === true || entry === undefined) return false;
+    // What earlier requests have taken counts as delivered only with all that are under way.
+    if (this.#pause.isOn) return false;
     if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
     if (this.#joinsLine(session, args, entry)) return 'in line';
     // Over a ring a unit of work waits for others before it decides.
@@ -117,11 +119,10 @@ export class Dispatcher implements Dispatch {
     return decidesHere ? 'when decided' : entry.overlaps(args);
   }
 
-  /** Only edits follow one that waits in line, or one that may when a pause is over. */
+  /** Only edits follow one that waits in line. */
   #mayOvertakeEdit(session: Session, args: readonly Buffer[], entry: CommandEntry): boolean {
-    if (session.editBytes === 0 && this.#pause.count === 0) return false;
-    if (entry.pathOf(args) !== 'edit') return session.editBytes > 0;
-    return session.editBytes > editBytesMax || this.#pause.count > 0;
+    if (session.editBytes === 0) return false;
+    return session.editBytes > editBytesMax || entry.pathOf(args) !== 'edit';
   }
 
   /** A script may join those of its connection that are unanswered. */
@@ -208,7 +209,8 @@ export class Dispatcher implements Dispatch {
     const refusal =
       entry === undefined ? this.#unknown(given) : this.#refusalOf(session, entry, given, sinceMs);
     if (refusal !== undefined || entry === undefined) return this.#refuse(session, entry, refusal);
-    if (this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
+    const isNew = sinceMs === undefined;
+    if (isNew && this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
       const owned = ownAll(given);
       // As in Redis, nothing comes of a request whose client has not waited for the end.
       return this.#pause.over.then(() =>

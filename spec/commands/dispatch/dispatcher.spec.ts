@@ -253,6 +253,20 @@ describe('CLIENT PAUSE', () => {
     expect(await behind).to.equal('v');
   });
 
+  it('lets no request begin beside others, whose replies would count as unsent until its end', () => {
+    const frame = new Frame();
+    const session = frame.connect();
+    const overlaps = () =>
+      frame.dispatcher.overlaps(
+        session,
+        ['SET', 'k', 'v'].map((word) => Buffer.from(word)),
+      );
+    frame.now(session, 'client pause 100 write');
+    expect(overlaps()).to.equal(false);
+    frame.now(session, 'client unpause');
+    expect(overlaps()).to.equal(true);
+  });
+
   it('WRITE holds what Redis hands to replicas although it is no write', async () => {
     for (const line of ['PUBLISH news 1', 'SPUBLISH news 1', 'PFCOUNT visitors']) {
       const frame = new Frame();
