@@ -89,6 +89,55 @@ describe('a node that lacks the newest record of a key', () => {
     expect(await ring.run(1, 'LPOP', key)).to.equal(null);
   });
 
+  it('does not write over a hash that has expired for itself alone', async () => {
+    const key = await keyOwnedBy('n1');
+    await ring.run(1, 'HSET', key, 'a', 1);
+    await ring.run(1, 'EXPIRE', key, 6);
+    await without(async () => expect(await ring.run(1, 'PERSIST', key)).to.equal(1));
+    expect(await ring.run(1, 'DYN.PUT', key, '', 'v')).to.match(/^-WRONGTYPE/);
+    expect(await ring.run(1, 'HGET', key, 'a')).to.equal('1');
+  });
+
+  it('does not bring back an expired hash by a write whose client has seen its end', async () => {
+    const key = await keyOwnedBy('n1');
+    let context = '';
+    await without(async () => {
+      await ring.run(1, 'HSET', key, 'token', 'secret');
+      await ring.run(1, 'PEXPIRE', key, 100);
+      await ring.time.advance(500);
+      [context] = (await ring.run(1, 'DYN.GET', key)) as [string];
+    });
+    await ring.run(1, 'DYN.PUT', key, context, 'v');
+    ring.withheld.clear();
+    await ring.time.advance(130_000);
+    expect(await ring.run(1, 'GET', key)).to.equal('v');
+  });
+
+  it('does not pop from a list under a string, of which the other owner has missed the list', async () => {
+    const key = await keyOwnedBy('n1,n2');
+    const part = async (...pairs: readonly (readonly [number, number])[]): Promise<void> => {
+      for (const from of [0, 1, 2]) {
+        for (const to of [0, 1, 2].filter((at) => at !== from)) {
+          ring[pairs.some((pair) => pair.includes(from) && pair.includes(to)) ? 'cut' : 'mend'](
+            from,
+            to,
+          );
+        }
+      }
+      await ring.time.advance(calmMs);
+    };
+    await part([0, 1]);
+    for (const line of ['RPUSH $ x', 'LLEN $', 'DEL $', 'LLEN $']) {
+      await ring.run(0, ...line.replace('$', key).split(' '));
+    }
+    await part([0, 2], [1, 2]);
+    expect(await ring.run(0, 'RPUSH', key, 'a', 'b')).to.equal(2);
+    await part([0, 1], [0, 2]);
+    expect(await ring.run(1, 'SET', key, 'v')).to.equal('+OK');
+    await part([0, 1]);
+    expect(await ring.run(0, 'LPOP', key)).to.match(/^-WRONGTYPE/);
+  });
+
   it('does not hand out items that others have handed out and forgotten', async () => {
     const key = await keyOwnedBy('n2,n1');
     await ring.run(1, 'RPUSH', key, 'old', 'older');

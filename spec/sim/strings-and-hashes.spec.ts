@@ -1,5 +1,6 @@
 /** A string is written over a hash, and not all owners of the key hear of it at once. */
 import { expect } from 'chai';
+import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);
@@ -110,4 +111,51 @@ describe('a string that is written over a hash whose time is over', () => {
       }
     });
   }
+});
+
+describe('a delete with a context', () => {
+  for (const nodes of [1, 3]) {
+    it(`brings no expired hash back, and refuses a living one, on ${nodes} nodes`, async () => {
+      const ring = await new SimRing(93, { nodes }).found();
+      await ring.run(0, 'HSET', 'session', 'token', 'secret');
+      await ring.run(0, 'PEXPIRE', 'session', 100);
+      const early = (await ring.run(0, 'DYN.CONTEXT', 'GET', 'session')) as string;
+      expect(await ring.run(0, 'DYN.DEL', 'session', early)).to.match(/^-WRONGTYPE/);
+      await ring.time.advance(110);
+      const [context] = (await ring.run(0, 'DYN.GET', 'session')) as [string];
+      expect(await ring.run(0, 'DYN.DEL', 'session', context)).to.not.match(/^-[A-Z]+ /);
+      await ring.time.advance(30_000);
+      expect(await ring.run(0, 'TTL', 'session')).to.equal(-2);
+    });
+  }
+});
+
+describe('a SET that a fallback keeps for an owner', () => {
+  it('replaces a set that the first owner has missed and the third one holds', async () => {
+    const ring = await new SimRing(93, { nodes: 5, directives: { partitions: '8' } }).found();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{k}')) as readonly string[];
+    const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    const keys = Array.from({ length: 20 }, (_, at) => `{k}${at}`);
+    for (const kind of Object.values(syncKinds)) ring.withheld.add(kind);
+    const link = (how: 'cut' | 'mend'): void => {
+      for (const other of ring.present.filter((at) => at !== first)) {
+        ring[how](first, other);
+        ring[how](other, first);
+      }
+    };
+    await ring.time.advance(2000);
+    link('cut');
+    await ring.time.advance(2000);
+    for (const key of keys) expect(await ring.run(second, 'SADD', key, 'a')).to.equal(1);
+    ring.crash(second, 'process');
+    await ring.time.advance(2000);
+    link('mend');
+    const isBack = async () => (await ring.info(first)).get('members_up') === '4';
+    await ring.until(isBack, 20_000, 'the first owner sees the others');
+    for (const key of keys) expect(await ring.run(third, 'SET', key, 'v')).to.equal('+OK');
+    ring.withheld.clear();
+    await ring.startAll();
+    await ring.time.advance(130_000);
+    for (const key of keys) expect(await ring.run(third, 'GET', key), key).to.equal('v');
+  });
 });

@@ -98,16 +98,16 @@ export function decidePut(
     after: undefined,
     vv,
   });
+  const shown = visible(current.record, current.nowMs);
+  if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
+  // Even an expired collection would hide a value, and its elements end with it.
+  const held = { ...withoutCollections(current.record), vv: allSeen(current) };
   if (value === undefined) {
-    const record = remove(current.record, context);
+    const record = remove(holdsCollection(current.record) ? held : current.record, context);
     const result = seen(context);
     return record === current.record ? { result } : { record, result };
   }
-  const shown = visible(current.record, current.nowMs);
-  if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
   const fresh = newSibling(current, context);
-  // Even an expired collection would hide the value, and its elements end with it.
-  const held = { ...withoutCollections(current.record), vv: allSeen(current) };
   const record = put(held, context, {
     ...fresh,
     expireAtMs: request.expireAtMs,

@@ -15,9 +15,10 @@
 import { assert } from '../../base/assert.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
-import { merge, type Record, type Sibling } from '../../causal/record.ts';
+import { merge, type Record, type Sibling, type VersionVector } from '../../causal/record.ts';
 import { encodeRecord, recordBytes } from '../../causal/record-codec.ts';
 import { ticksIn } from '../../causal/stamp-clock.ts';
+import { covered } from '../../causal/version-vector.ts';
 import { holdsCollection, showsSame } from '../../causal/visible.ts';
 import type { Current } from '../../records/current.ts';
 import type { Place } from '../../records/place.ts';
@@ -66,6 +67,8 @@ export interface WritePlan {
   readonly decide: (current: Current) => Decision<UpdateResult>;
   /** Replicas that a read-modify-write reads first; left out: it reads none. */
   readonly r?: number;
+  /** What its client has seen, if it replaces exactly that. */
+  readonly context?: VersionVector | undefined;
   /** A plain write: it replaces a damaged record, and covers winners that it has not seen. */
   readonly isPlain?: boolean;
   /** W nodes must hold the record even if this write changes nothing. */
@@ -89,6 +92,8 @@ interface Decided {
 
 /** Thrown by a decision on a collection before this node knows all of its elements. */
 const lacksElements = new Error('the elements of a key have to be read first');
+/** Thrown by a decision with a context, where this node may be wrong about a collection. */
+const lacksKey = new Error('the key has to be read first');
 /** Thrown by a decision before that of an earlier write of its key (`undecided.ts`). */
 const comesLater = new Error('an earlier write of the key has to decide first');
 
@@ -116,6 +121,7 @@ export class QuorumWrite implements WaitLimit {
   readonly #undecided = new Deferred<void>();
   /** undefined: it is in no line of its key. */
   #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
+  #knowsKey = false;
   #knowsElements = false;
   #isMended = false;
   /** The answer, if it is an error. */
@@ -220,13 +226,14 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /**
-   * Gets what a decision has lacked, once: the elements that a quorum knows of, or a sound record
-   * in the place of a damaged one; or waits for its turn.
+   * Gets what a decision has lacked, once: what a quorum knows of the key or of its elements, or
+   * a sound record in the place of a damaged one; or waits for its turn.
    */
   async #supply(error: unknown, known: Known | undefined): Promise<void> {
     const { parts } = this.#tools;
     const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
     if (error === comesLater) await this.#inLine?.behind;
+    else if (error === lacksKey) await this.#catchUp(r);
     else if (error === lacksElements) {
       // Elements count as seen only under a key that shows them.
       for (const record of this.#elsewhere(known)) await parts.replica.absorb(this.#place, record);
@@ -236,6 +243,27 @@ export class QuorumWrite implements WaitLimit {
       this.#isMended = true;
       await new QuorumRead(parts, this.#place, r).start();
     } else throw error;
+  }
+
+  /** As far as others answer: such a write needs no read. */
+  async #catchUp(r: number): Promise<void> {
+    const { parts } = this.#tools;
+    this.#knowsKey = true;
+    try {
+      await parts.replica.absorb(this.#place, await new QuorumRead(parts, this.#place, r).start());
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+    }
+  }
+
+  /**
+   * A context may cover a collection that this replica has missed, whose elements would outlast it;
+   * and one that has expired here may have got more time.
+   */
+  #lacksKey({ record }: Current): boolean {
+    const { context } = this.#plan;
+    if (context === undefined || this.#knowsKey) return false;
+    return holdsCollection(record) || !context.every((dot) => covered(record.vv, dot));
   }
 
   /**
@@ -261,12 +289,13 @@ export class QuorumWrite implements WaitLimit {
   #decideOnAll(current: Current, known: Known | undefined): Decision<UpdateResult> {
     const isOwner = this.#share === this.#tools.parts.ring.self;
     const records = [current.record, ...this.#elsewhere(known)];
-    const lacks = isOwner && !this.#knowsElements && records.some(holdsCollection);
+    const isBehind = isOwner && this.#lacksKey(current);
+    const lacks = isBehind || (isOwner && !this.#knowsElements && records.some(holdsCollection));
     const { undecided } = this.#tools;
     if (lacks || undecided.hasLine(this.#place)) {
       this.#inLine ??= { behind: undecided.joinLine(this.#place, this.#undecided) };
     }
-    if (lacks) throw lacksElements;
+    if (lacks) throw isBehind ? lacksKey : lacksElements;
     if (this.#inLine?.behind?.pending === true) throw comesLater;
     return known === undefined ? this.#plan.decide(current) : this.#decideOnKnown(current, known);
   }

@@ -304,6 +304,16 @@ export class Replication implements Delivery, Waiting {
       if (!this.#heard.includes(owner) && ring.isOverdue(owner, waitedMs)) this.#standIn(owner);
     }
     this.#secondLook = hedge.add(this);
+    this.#judge();
+  }
+
+  /** An owner may hold a winner that has to be covered, of which a fallback knows nothing. */
+  #awaitsOwner(): boolean {
+    if (this.#flags === 0 || !this.#hintCounted) return false;
+    const { ring, system } = this.#parts;
+    const waitedMs = system.clock.monotonicMs() - this.#startedAtMs;
+    const isDue = (owner: number): boolean => !ring.isOverdue(owner, waitedMs);
+    return this.#owners.some((owner) => !this.#heard.includes(owner) && isDue(owner));
   }
 
   expire(): void {
@@ -325,7 +335,7 @@ export class Replication implements Delivery, Waiting {
     if (this.#parts.ring.version > this.#version) this.#extend();
     const { state } = this.#core;
     if (state === 'short') this.#fail();
-    else if (state === 'reached') {
+    else if (state === 'reached' && !this.#awaitsOwner()) {
       const { background, system } = this.#parts;
       background.observe(system.clock.monotonicMs() - this.#startedAtMs);
       if (this.#hintCounted) this.#parts.counts.writesSloppy += 1;

@@ -124,6 +124,7 @@ export class WriteCoordinator {
       w,
       valueBytes,
       sinceMs,
+      context,
       decide: (current) => {
         const seen = context && replica.forgotten.takeOutOfContext(place, context);
         return decideUpdate(current, update, settings().limits, seen);
@@ -140,6 +141,7 @@ export class WriteCoordinator {
       w,
       sinceMs,
       valueBytes: request.value?.length ?? 0,
+      context: request.context,
       decide: (current) => {
         const context = replica.forgotten.takeOutOfContext(place, request.context);
         return decidePut(current, { ...request, context }, settings().limits.siblingLimit);

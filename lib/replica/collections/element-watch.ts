@@ -226,12 +226,11 @@ export class ElementWatch {
     const hasElements = row !== undefined && collectionIn(row) !== 0;
     if (hasElements && hasNewFill(previous, row)) this.onFill(place);
     if (hasElements && this.#isAbsorbing && hasSiblings(row)) note(this.#contested, place);
-    if (this.collections.isIdle && this.news.isIdle) return;
+    // A string too: it may be written over a collection that this node has missed.
+    if (!this.news.isIdle) this.news.changed(place.id, this.#source);
+    if (this.collections.isIdle) return;
     // A delete of a later life, which was over before this node heard of it, ends its elements too.
-    if (hadElements || hasElements || isDeleted(row)) {
-      this.collections.headChanged(place, row);
-      this.news.changed(place.id, this.#source);
-    }
+    if (hadElements || hasElements || isDeleted(row)) this.collections.headChanged(place, row);
   }
 }
 
