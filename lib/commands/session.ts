@@ -99,8 +99,6 @@ export class Session implements Recipient {
   inScripts: Session | undefined;
   /** The session for which this one runs commands, as that of scripts does. */
   caller: Session | undefined;
-  /** The random numbers of the last script follow from it. */
-  scriptSeed = 0;
 
   /** The bytes of its edits that wait for others of their keys (edit-lines.ts). */
   editBytes = 0;

@@ -6,6 +6,7 @@ import { own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, type Later } from '../base/later.ts';
 import type { Record, Stamp, VersionVector } from '../causal/record.ts';
+import { covered } from '../causal/version-vector.ts';
 import { holdsCollection, liveSiblings, visible } from '../causal/visible.ts';
 import type { Reply } from '../protocol/reply.ts';
 import { argument, firstKey } from './arguments.ts';
@@ -29,24 +30,31 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
     }
     const { unit } = call;
     if (unit === undefined) return after(version(apart(call, db), [commandName, owned]), String);
-    const seen = unit.anyElements(db, owned)?.seen ?? [];
-    return `${versionText(record, nowMs)} ${textOf(seen)}`;
+    const elements = unit.anyElements(db, owned);
+    return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(elements?.seen ?? [])}`;
   });
 }
 
 /**
  * What a record has seen is no part of its state: an owner that was away may know of older writes,
  * and what a deleted record has seen is forgotten one day. Only where nothing lives does it tell
- * that a key has lived again.
+ * that a key has lived again. So are the removals of elements forgotten, which their number tells.
  */
 export function differ(before: string, now = ''): boolean {
   const isMissing = before.startsWith(nothingLives) && now.startsWith(nothingLives);
-  return isMissing ? newestIn(now) > newestIn(before) : stateIn(before) !== stateIn(now);
+  if (isMissing) return newestIn(now) > newestIn(before);
+  const [was, is] = [partsOf(before), partsOf(now)];
+  return was.state !== is.state || !is.writes.every((dot) => covered(was.writes, dot));
 }
 
-/** A version without its first word. */
-function stateIn(version: string): string {
-  return version.slice(version.indexOf(' ') + 1);
+/** A version without its first word, and the writes to its elements. */
+function partsOf(version: string): { readonly state: string; readonly writes: VersionVector } {
+  const [state = '', dots = ''] = version.slice(version.indexOf(' ') + 1).split('|');
+  const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, stamp]) => ({
+    actor: Number(actor),
+    stamp: Number(stamp),
+  }));
+  return { state, writes };
 }
 
 function newestIn(version: string): Stamp {

@@ -145,7 +145,7 @@ class LoadedLibrary implements FunctionLibrary {
     this.name = name;
     this.#compiled = compiled(body);
     openSession({ keys: [], argv: [], seed: 0, checkpoint, call: () => null });
-    machine.start(this.#compiled.chunk, 0, checkpoint);
+    machine.start(this.#compiled.chunk, { seed: 0 }, checkpoint);
     try {
       this.functions = this.#register();
     } catch (error) {

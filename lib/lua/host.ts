@@ -52,7 +52,10 @@ export type ScriptReply =
 export interface ScriptRun {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
-  /** For `math.random`: an integer from 0 to 2^48 - 1, the same whenever the run is repeated. */
+  /**
+   * For `math.random`: an integer from 0 to 2^48 - 1, the same whenever the run is repeated. It is
+   * read once at most.
+   */
   readonly seed: number;
   /**
    * One command, of one argument at least. What fails for the script to see (and to catch) is a

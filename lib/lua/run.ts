@@ -27,7 +27,7 @@ export function evaluate(
   main: () => Results,
 ): ScriptReply {
   const session = openSession(run);
-  machine.start(chunk, run.seed, () => run.checkpoint());
+  machine.start(chunk, run, () => run.checkpoint());
   resetJson();
   try {
     const value = first(main());

@@ -2,12 +2,24 @@
  * What a unit of work asks that cannot be answered in its turn (`Unit.once`, `Unit.keep`). Each
  * step is begun once, and the runs after it find its answer here.
  */
+import { RedisError } from '../base/errors.ts';
 import { isLater, type Later, nothing, outcomeOf, unwrapped } from '../base/later.ts';
 import { NotHere, notHere } from './unit.ts';
 
 type Answer = { readonly value: unknown } | { readonly error: unknown };
 
+/** The words of the command that a step belongs to, where runs may differ in that. */
+export type Request = readonly Buffer[];
+export const noRequest: Request = [];
+
+/** How often the answer to a step may prove to be that to another request. */
+const changesMax = 50;
+
 export class Steps {
+  /** Of the steps that were begun, by their numbers. */
+  #requests:
+    | Map<number | string, { readonly request: Request; readonly changes: number }>
+    | undefined;
   /** Made for the first one: most units ask for nothing. */
   #answers: Map<number | string, Answer> | undefined;
   #waits: PromiseLike<unknown>[] = [];
@@ -34,14 +46,15 @@ export class Steps {
   }
 
   /** `at`: its number, or its name. */
-  take<A>(at: number | string, start: () => Later<A>): A {
+  take<A>(at: number | string, start: () => Later<A>, request: Request = noRequest): A {
     const known = this.#answers?.get(at);
-    if (known !== undefined) {
+    if (known !== undefined && this.#isFor(at, request)) {
       if ('error' in known) throw known.error;
       return known.value as A;
     }
     const answer = unwrapped(start());
     if (!isLater(answer)) return answer;
+    this.#begin(at, request);
     const answers = this.#answers ?? new Map<number | string, Answer>();
     this.#answers = answers;
     this.#waits.push(
@@ -60,6 +73,22 @@ export class Steps {
         );
       }),
     );
-    throw notHere;
+    if (this.#changesOf(at) <= changesMax) throw notHere;
+    throw new RedisError('TRYAGAIN the script asks for something else each time that it is begun');
+  }
+
+  #isFor(at: number | string, request: Request): boolean {
+    const asked = this.#requests?.get(at)?.request ?? noRequest;
+    return asked.length === request.length && asked.every((word, n) => request[n]?.equals(word));
+  }
+
+  #begin(at: number | string, request: Request): void {
+    const changes = this.#changesOf(at) + (this.#answers?.delete(at) === true ? 1 : 0);
+    this.#requests ??= new Map();
+    this.#requests.set(at, { request, changes });
+  }
+
+  #changesOf(at: number | string): number {
+    return this.#requests?.get(at)?.changes ?? 0;
   }
 }

@@ -11,7 +11,7 @@ import type { Draft, OpenDraft } from '../replica/draft.ts';
 import type { ElementKind } from '../storage/element-keys.ts';
 import type { Ground } from './ground.ts';
 import type { KeyElements } from './key-elements.ts';
-import { Steps } from './steps.ts';
+import { noRequest, type Request, Steps } from './steps.ts';
 import { type Crates, NotHere, notHere, type Taken, type Unit } from './unit.ts';
 import { UnitView } from './unit-view.ts';
 
@@ -165,6 +165,7 @@ class RunningUnit implements Unit {
   readonly #steps: Steps;
   readonly #furthest: number;
   #asked = 0;
+  #request: Request = noRequest;
   /** How many answers of each kind were asked for. */
   #kept: Map<string, number> | undefined;
   #committed: (() => void)[] | undefined;
@@ -210,7 +211,7 @@ class RunningUnit implements Unit {
 
   once<A>(start: () => Later<A>): A {
     this.goesOn();
-    return this.#steps.take(this.#nextStep(), start);
+    return this.#steps.take(this.#nextStep(), start, this.#request);
   }
 
   keep<A>(kind: string, start: () => Later<A>, holds?: (kept: A) => boolean): A {
@@ -222,6 +223,11 @@ class RunningUnit implements Unit {
 
   nextCommand(): void {
     this.#asked = (Math.floor(this.#asked / stepsMax) + 1) * stepsMax;
+    this.#request = noRequest;
+  }
+
+  asksFor(request: Request): void {
+    this.#request = request;
   }
 
   #nextStep(): number {

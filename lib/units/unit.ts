@@ -55,6 +55,11 @@ export interface Unit {
    * ask for more than in the run before.
    */
   nextCommand(): void;
+  /**
+   * The steps from here on belong to this command of a script, which may have taken another branch
+   * in the run before. The unit keeps the words.
+   */
+  asksFor(request: readonly Buffer[]): void;
   /** To be called with each step of a long loop: the other members hear that this node is there. */
   goesOn(): void;
   /** The run is void, and goes on only to learn which keys it needs. */

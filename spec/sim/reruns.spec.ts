@@ -47,6 +47,26 @@ for (const nodes of [1, 3]) {
       expect(replies).to.deep.equal([null, '+OK', 1, '+OK', 0, 'v']);
     });
 
+    it('gives each of its scripts random numbers of its own', async () => {
+      const ring = await new SimRing(4, { nodes }).found();
+      const script = ['EVAL', 'return math.random(1, 1000000000)', 0];
+      const replies = await exec(ring, [...numbers(10).map(() => script), ['KEYS', '*']]);
+      expect(new Set((replies as unknown[]).slice(0, 10)).size).to.equal(10);
+    });
+
+    it('gives a script that takes another branch no answer from the one before', async () => {
+      const ring = await new SimRing(5, { nodes }).found();
+      const script = `if redis.call('exists', KEYS[1]) == 0 then return redis.call('keys', 'x') end
+        return { 7, redis.call('incr', KEYS[2]) }`;
+      for (const delayMs of [0, 0.1, 0.5, 1, 2, 3, 4, 6]) {
+        await ring.run(0, 'DEL', 'flag', 'count');
+        const answer = ring.connect(0).send('EVAL', script, 2, 'flag', 'count');
+        if (delayMs > 0) await ring.time.advance(delayMs);
+        await ring.run(0, 'SET', 'flag', 1);
+        expect(await ring.time.run(answer), `${delayMs} ms`).to.be.deep.oneOf([[7, 1], []]);
+      }
+    });
+
     it('gives no script the rights of a user that comes behind it', async () => {
       const ring = await new SimRing(3, { nodes }).found();
       await ring.run(0, 'SET', 'cold', 1);
@@ -66,3 +86,32 @@ for (const nodes of [1, 3]) {
     });
   });
 }
+
+describe('a watched collection that has left the memory', () => {
+  const crowdOut = async (ring: SimRing): Promise<void> => {
+    await pipeline(
+      ring,
+      0,
+      numbers(3000).map((at) => ['HSET', `other${at}`, 'field', 1]),
+    );
+  };
+
+  it('counts as changed if it has lost an element since, and not if before', async () => {
+    const ring = await new SimRing(6, { nodes: 1, directives: { 'cache-bytes': '1mb' } }).found();
+    const watchers: ReturnType<SimRing['connect']>[] = [];
+    for (const key of ['before', 'since']) {
+      await ring.run(0, 'HSET', key, 'a', 1, 'b', 2);
+      if (key === 'before') await ring.run(0, 'HDEL', key, 'a');
+      const watcher = ring.connect(0);
+      await ring.time.run(watcher.send('WATCH', key));
+      await ring.run(0, 'HDEL', key, 'a');
+      watchers.push(watcher);
+    }
+    await crowdOut(ring);
+    const answers = watchers.map((watcher) => {
+      watcher.send('MULTI');
+      return watcher.send('EXEC');
+    });
+    expect(await ring.time.run(Promise.all(answers))).to.deep.equal([[], '*nil']);
+  });
+});

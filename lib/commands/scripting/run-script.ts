@@ -19,7 +19,7 @@ import {
 } from '../../protocol/reply.ts';
 import { notHere } from '../../units/unit.ts';
 import { argument, clampedInteger } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
+import { type Call, drawn, type Handler } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';
 import { noteDenial } from '../denials.ts';
 import { denialFor, refusalInScript } from '../permissions.ts';
@@ -90,7 +90,6 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
 class Run implements ScriptRun {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
-  readonly seed: number;
   readonly #call: Call;
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
@@ -107,11 +106,14 @@ class Run implements ScriptRun {
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
     const { session, ports } = call;
     const unit = unitOf(call);
-    // A unit that has to run again does the same again.
-    if (!unit.isRepeating) session.scriptSeed = ports.system.random.below(seedsMax);
-    this.seed = session.scriptSeed;
     this.#startedAtMs = ports.system.clock.monotonicMs();
     this.#call = within(call, unit, scriptSession(session, seen, this.#startedAtMs));
+  }
+
+  /** A unit that has to run again does the same again. */
+  get seed(): number {
+    const call = this.#call;
+    return drawn(call, 'seed', () => call.ports.system.random.below(seedsMax));
   }
 
   call(args: Buffer[]): CommandReply {
@@ -122,6 +124,7 @@ class Run implements ScriptRun {
       this.#refusalOfUser(entry, args) ??
       this.#refusalOfNode(entry);
     if (refusal !== undefined) return this.#refused(refusal);
+    unitOf(this.#call).asksFor(args);
     return runInside(this.#call, entry, args) as CommandReply;
   }
 
@@ -153,6 +156,7 @@ class Run implements ScriptRun {
   checkpoint(): void {
     const { unit, ports } = this.#call;
     if (unit?.isVoid === true) throw notHere;
+    unit?.goesOn();
     this.#memory ??= new MemoryWatch(() => ports.process().usedMemoryBytes);
     if (this.#memory.isTooMuch()) {
       throw new RedisError(

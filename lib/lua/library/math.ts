@@ -38,7 +38,8 @@ const stateMask = 2n ** 48n - 1n;
 const numbersMax = 2 ** 31 - 1;
 
 function draw(): number {
-  machine.random = (machine.random * multiplier + increment) & stateMask;
+  const state = machine.random ?? BigInt(machine.chance.seed);
+  machine.random = (state * multiplier + increment) & stateMask;
   return (Number(machine.random >> 17n) % numbersMax) / numbersMax;
 }
 

@@ -30,8 +30,10 @@ class Machine {
   depth = 0;
   /** How many arguments the last call passed whose number is not in the source. */
   passed = 0;
-  /** The state of `math.random`. */
-  random = 0n;
+  /** The state of `math.random`; undefined: it has not been used. */
+  random: bigint | undefined;
+  /** Has its first state. */
+  chance: { readonly seed: number } = { seed: 0 };
   /** For the addresses that `tostring` shows. */
   addresses = 0;
   chunks: Chunk[] = [];
@@ -43,10 +45,11 @@ class Machine {
   mayPause = false;
   checkpoint: () => void = () => {};
 
-  start(chunk: Chunk, seed: number, checkpoint: () => void): void {
+  start(chunk: Chunk, chance: Machine['chance'], checkpoint: () => void): void {
     this.fuel = stepsPerCheck;
     this.depth = 0;
-    this.random = BigInt(seed);
+    this.random = undefined;
+    this.chance = chance;
     this.addresses = 0;
     this.chunks = [chunk];
     this.coroutine = undefined;
