@@ -14,6 +14,7 @@ const timeoutMs = 1000;
 function owner({ wentOnAtMs = 0 } = {}) {
   const time = new ManualTime();
   let returns = 0;
+  const stored: boolean[] = [];
   const ring = { self: 0, ownersOf: () => [0, 1], isDown: () => false, idOf: String };
   const beganAtMs = time.monotonicMs();
   const parts = {
@@ -22,6 +23,11 @@ function owner({ wentOnAtMs = 0 } = {}) {
     ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countTaking: () => 2 },
     succession: { stoodStillSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
     replica: { flushed: { of: () => 0 } },
+    store: {
+      writeFor: (_: unknown, [{ row }]: readonly [{ row?: Buffer }]) =>
+        stored.push(row !== undefined),
+      readable: () => undefined,
+    },
     newestStamp: () => 1,
     counts: { elementsReturned: 0 },
     transport: { call: () => new Deferred<Buffer>() },
@@ -35,7 +41,7 @@ function owner({ wentOnAtMs = 0 } = {}) {
     await time.advance(ms);
     return returns;
   };
-  return { parcels, returnsAfter };
+  return { parcels, returnsAfter, stored };
 }
 
 describe('what was taken for a client', () => {
@@ -44,6 +50,17 @@ describe('what was taken for a client', () => {
     parcels.keep(1, taken);
     expect(await returnsAfter(2 * timeoutMs - 100)).to.equal(0);
     expect(await returnsAfter(10 * timeoutMs)).to.equal(1);
+  });
+
+  it('is stored once it is overdue, and only then, until it is delivered', async () => {
+    const { parcels, returnsAfter, stored } = owner();
+    for (const number of [1, 2]) parcels.keep(number, taken);
+    await returnsAfter(100);
+    await parcels.hearDelivered([1]);
+    await returnsAfter(500);
+    expect(stored).to.deep.equal([true]);
+    await parcels.hearDelivered([2]);
+    expect(stored).to.deep.equal([true, false]);
   });
 
   it('goes back later from an owner that stood still, and may not have heard of it yet', async () => {
