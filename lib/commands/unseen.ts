@@ -9,12 +9,11 @@ import { Statistics } from './statistics.ts';
 export function unseen(call: Call): Call {
   const { ports } = call;
   const statistics = new Statistics();
-  const { clock } = ports.system;
   const rows = call.ownNames.entries.map(({ row }) => row);
   const commands = new CommandIndex(rows, statistics);
   return {
     ...call,
-    session: Object.assign(new Session(0, '', '', clock.monotonicMs()), { authenticated: true }),
+    session: sessionIn(call, 0),
     statistics,
     commands,
     ownNames: commands,
@@ -24,4 +23,14 @@ export function unseen(call: Call): Call {
     unit: undefined,
     settledHere: false,
   };
+}
+
+/** An unseen call on a connection of its own, for what runs beside it. */
+export function beside(call: Call, db: number): Call {
+  return { ...call, session: sessionIn(call, db) };
+}
+
+function sessionIn({ ports }: Call, db: number): Session {
+  const session = new Session(0, '', '', ports.system.clock.monotonicMs());
+  return Object.assign(session, { authenticated: true, db });
 }

@@ -61,6 +61,14 @@ describe('keys that no node owns all of', () => {
     expect(await run('SCARD', 'cart:set')).to.equal(2);
   });
 
+  it('are combined bit by bit, but not into one of themselves', async () => {
+    for (const [at, key] of all('bits').entries()) await run('SETBIT', key, at, 1);
+    expect(await run('BITOP', 'OR', 'any', ...all('bits'))).to.equal(1);
+    expect(await run('BITCOUNT', 'any')).to.equal(names.length);
+    expect(await run('BITOP', 'OR', 'cart:bits', ...all('bits'))).to.match(/^-CROSSSLOT/);
+    expect(await run('BITCOUNT', 'cart:bits')).to.equal(1);
+  });
+
   it('are read together: streams, for groups too', async () => {
     for (const key of all('log')) {
       await run('XADD', key, '1-1', 'from', key);

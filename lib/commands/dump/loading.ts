@@ -5,12 +5,13 @@ import { ErrorReply, type Reply } from '../../protocol/reply.ts';
 import { DumpFileReader, type DumpPart } from '../../rdb/dump-file.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
-import { unseen } from '../unseen.ts';
+import { beside, unseen } from '../unseen.ts';
 
 /** What is read from the disk at once. */
 const pieceBytes = 1024 * 1024;
-/** Keys that are stored at the same time. */
-const together = 100;
+/** Keys that are stored at the same time. Their bytes may be as many elements, each a record. */
+const roundKeys = 100;
+const roundBytes = 64 * 1024;
 
 /** Answers how many keys it has stored. */
 async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
@@ -49,60 +50,62 @@ async function check(parts: AsyncIterable<DumpPart>, databases: number): Promise
   }
 }
 
+type Request = readonly (string | Buffer)[];
+
+/** Stores keys in rounds. A round runs to its end, so the count of a failure is exact. */
 class Loader {
   readonly #call: Call;
   readonly #replaces: boolean;
-  readonly #calls = new Map<number, Call>();
-  #underWay: Promise<boolean>[] = [];
+  #round: { readonly db: number; readonly request: Request }[] = [];
+  #roundBytes = 0;
   #stored = 0;
 
   constructor(call: Call, replaces: boolean) {
-    this.#call = call;
+    this.#call = unseen(call);
     this.#replaces = replaces;
   }
 
   async add(part: DumpPart): Promise<void> {
     if ('library' in part) {
       const policy = this.#replaces ? 'REPLACE' : 'APPEND';
-      await this.#run(0, 'function|restore', ['FUNCTION', 'RESTORE', part.library, policy]);
+      const request = ['FUNCTION', 'RESTORE', part.library, policy];
+      this.#check(await this.#run(0, 'function|restore', request));
       return;
     }
     const { db, key, expireAtMs, dump } = part;
     const { clock } = this.#call.ports.system;
     if (expireAtMs !== 0 && expireAtMs <= clock.wallMs()) return;
     const replace = this.#replaces ? ['REPLACE'] : [];
-    const args = ['RESTORE', key, String(expireAtMs), dump, 'ABSTTL', ...replace];
-    this.#underWay.push(this.#run(db, 'restore', args));
-    if (this.#underWay.length >= together) await this.#settle();
+    const request = ['RESTORE', key, String(expireAtMs), dump, 'ABSTTL', ...replace];
+    this.#round.push({ db, request });
+    this.#roundBytes += dump.length;
+    if (this.#round.length >= roundKeys || this.#roundBytes >= roundBytes) await this.#store();
   }
 
   async finish(): Promise<number> {
-    await this.#settle();
+    await this.#store();
     return this.#stored;
   }
 
-  /** False: it is there already, and stays. */
-  async #run(db: number, name: string, args: readonly (string | Buffer)[]): Promise<boolean> {
-    const call = this.#callIn(db);
-    const words = args.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
-    const reply = await call.commands.named(name)?.run(call, words);
-    if (!(reply instanceof ErrorReply)) return true;
-    if (/^BUSYKEY|already exists$/.test(reply.text)) return false;
+  async #store(): Promise<void> {
+    const round = this.#round;
+    this.#round = [];
+    this.#roundBytes = 0;
+    const restores = round.map(({ db, request }) => this.#run(db, 'restore', request));
+    const replies = await Promise.all(restores);
+    this.#stored += replies.filter((reply) => !(reply instanceof ErrorReply)).length;
+    for (const reply of replies) this.#check(reply);
+  }
+
+  async #run(db: number, name: string, request: Request): Promise<Reply | undefined> {
+    const words = request.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+    return await this.#call.commands.named(name)?.run(beside(this.#call, db), words);
+  }
+
+  /** What is there already stays; that is no failure. */
+  #check(reply: Reply | undefined): void {
+    if (!(reply instanceof ErrorReply) || /^BUSYKEY|already exists$/.test(reply.text)) return;
     throw new RedisError(`${reply.text} (${this.#stored} keys were loaded: try again)`);
-  }
-
-  #callIn(db: number): Call {
-    const known = this.#calls.get(db);
-    if (known !== undefined) return known;
-    const call = unseen(this.#call);
-    call.session.db = db;
-    this.#calls.set(db, call);
-    return call;
-  }
-
-  async #settle(): Promise<void> {
-    for (const isStored of await Promise.all(this.#underWay)) this.#stored += isStored ? 1 : 0;
-    this.#underWay = [];
   }
 }
 

@@ -13,13 +13,15 @@ import { Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';
 import { seconds } from '../saves.ts';
-import { unseen } from '../unseen.ts';
+import { beside, unseen } from '../unseen.ts';
 
 /** So many keys are read together: as many as take so much, if they are like those before. */
 const togetherMax = 100;
 const togetherBytes = 4 * 1024 * 1024;
 /** What goes to the disk at once. */
 const chunkBytes = 256 * 1024;
+/** What PEXPIRETIME answers for a key that is not there. */
+const isMissing = -2;
 
 const save: Handler = (call) => after(write(call), () => ok);
 
@@ -98,14 +100,14 @@ async function* dumpOf(call: Call): AsyncGenerator<Buffer> {
 }
 
 async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGenerator<Buffer> {
-  call.session.db = db;
   let cursor = 0n;
   let count = 1;
   do {
     const page = await call.coordinator.scan(db, cursor, pageKeysMax, 'whole ring');
     for (let from = 0; from < page.keys.length; ) {
       const keys = page.keys.slice(from, from + count);
-      const pieces = (await read(call, keys)).map((key) => writer.key({ db, ...key }));
+      const reads = byOwner(call, db, keys).map((some) => read(beside(call, db), some));
+      const pieces = (await Promise.all(reads)).flat().map((key) => writer.key({ db, ...key }));
       yield* pieces;
       const bytes = pieces.reduce((sum, { length }) => sum + length, 1);
       from += keys.length;
@@ -116,12 +118,24 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
   } while (cursor !== 0n);
 }
 
+/** A transaction is one only if a node owns all its keys. */
+function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly Buffer[][] {
+  const groups = new Map<string, Buffer[]>();
+  for (const key of keys) {
+    const node = ports.units.nodeFor(db, [key]);
+    const name = typeof node === 'string' ? node : node.peer;
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, [key]);
+    else group.push(key);
+  }
+  return [...groups.values()];
+}
+
 /** Each key with its expiry, as one transaction; those that are gone by now are left out. */
 async function read(
   call: Call,
   keys: readonly Buffer[],
 ): Promise<readonly Omit<DumpedKey, 'db'>[]> {
-  if (keys.length === 0) return [];
   const questions = [commandOf(call, 'dump'), commandOf(call, 'pexpiretime')];
   call.session.queue = keys.flatMap((key) =>
     questions.map((entry) => ({ entry, args: [Buffer.from(entry.name), key] })),
@@ -130,8 +144,9 @@ async function read(
   if (!Array.isArray(replies)) throw failureOf(replies);
   return keys.flatMap((key, at) => {
     const [dump, expireAtMs] = replies.slice(2 * at, 2 * at + 2);
-    if (dump === null) return [];
+    if (dump === null || expireAtMs === isMissing) return [];
     if (!Buffer.isBuffer(dump)) throw failureOf(dump);
+    if (expireAtMs instanceof ErrorReply) throw failureOf(expireAtMs);
     return [{ key, dump, expireAtMs: Math.max(0, Number(expireAtMs)) }];
   });
 }

@@ -4,6 +4,7 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { highestOf } from '../../base/lists.ts';
 import { lookUp, update } from '../access.ts';
+import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
 import { readEach } from '../fan-out.ts';
@@ -71,6 +72,15 @@ const bitop: Handler = (call, args) => {
   );
 };
 
+const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
+const refuses = refusingApart(keysOf, noOwnerOfAll('command'));
+
+/** Reads, then writes: a write in between to a target that is a source too would be lost. */
+const apart: Handler = (call, args) => {
+  const target = argument(args, 2);
+  return (args.slice(3).some((key) => key.equals(target)) ? refuses : bitop)(call, args);
+};
+
 export const bitopCommands: readonly Command[] = [
   {
     name: 'bitop',
@@ -81,6 +91,6 @@ export const bitopCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Combine strings bit by bit and store the result',
     syntax: '<AND | OR | XOR | NOT> destination key [key ...]',
-    handler: asUnit(bitop, (args) => args.slice(2)),
+    handler: asUnit(bitop, keysOf, apart),
   },
 ];

@@ -1,0 +1,47 @@
+/** SAVE and DYN.LOAD in rings, beside other clients and with members that are down. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+describe('SAVE in a ring of more members than copies', () => {
+  it('writes each key with the expiry that its value had', async () => {
+    const ring = await new SimRing(71, { nodes: 5 }).found();
+    const keys = Array.from({ length: 24 }, (_, n) => `lock:${n}`);
+    let isOver = false;
+    const churn = (key: string, session = ring.session(1)): void => {
+      if (isOver) return;
+      const next = (): void => churn(key, session);
+      ring.begin(1, session, 'SET', key, 'mine', 'PX', 600_000).listen(() => {
+        ring.begin(1, session, 'DEL', key).listen(next, next);
+      }, next);
+    };
+    let loaded = 0;
+    for (let round = 0; round < 5; round += 1) {
+      isOver = false;
+      for (const key of keys) churn(key);
+      expect(await ring.run(0, 'SAVE')).to.equal('+OK');
+      isOver = true;
+      await ring.time.advance(1000);
+      loaded += Number(await ring.run(0, 'DYN.LOAD'));
+      for (const key of keys) expect(await ring.run(2, 'PTTL', key), key).not.to.equal(-1);
+    }
+    expect(loaded).to.be.above(0);
+  });
+});
+
+describe('DYN.LOAD', () => {
+  it('answers an error while too few owners are there, and loads all when they are back', async () => {
+    const ring = await new SimRing(72, { nodes: 3 }).found();
+    const keys = Array.from({ length: 30 }, (_, n) => `page:${n}`);
+    // More than is read from the disk at once, of bytes that do not shrink.
+    const chance = ring.time.stream('pages');
+    const page = Buffer.from(Array.from({ length: 100_000 }, () => chance.below(256)));
+    for (const key of keys) await ring.run(0, 'SET', key, page);
+    expect(await ring.run(0, 'SAVE')).to.equal('+OK');
+    await ring.run(0, 'FLUSHALL');
+    for (const index of [1, 2]) await ring.time.run(ring.stop(index));
+    expect(await ring.run(0, 'DYN.LOAD')).to.match(/ \(0 keys were loaded: try again\)$/);
+    await ring.time.run(Promise.all([ring.start(1), ring.start(2)]));
+    const loads = async (): Promise<boolean> => (await ring.run(0, 'DYN.LOAD')) === keys.length;
+    await ring.until(loads, 20_000, 'all keys are loaded');
+  });
+});
