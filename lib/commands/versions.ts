@@ -31,7 +31,9 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
     const { unit } = call;
     if (unit === undefined) return after(version(apart(call, db), [commandName, owned]), String);
     const elements = unit.anyElements(db, owned);
-    return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(elements?.seen ?? [])}`;
+    // One owner still knows the writes to an earlier life of the key, and another one does not.
+    const writes = elements?.seen.filter((dot) => !covered(record.vv, dot)) ?? [];
+    return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(writes)}`;
   });
 }
 

@@ -115,3 +115,28 @@ describe('a watched collection that has left the memory', () => {
     expect(await ring.time.run(Promise.all(answers))).to.deep.equal([[], '*nil']);
   });
 });
+
+describe('WATCH of a collection that has had an earlier life', () => {
+  it('holds where one owner has read it anew, and another one has not', async () => {
+    const ring = await new SimRing(75, { nodes: 3 }).found();
+    const keyOf = async (prefix: string, node: number): Promise<string> => {
+      for (let n = 0; ; n += 1) {
+        const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', prefix + n)) as readonly string[];
+        if (name === ring.at(node).host) return prefix + n;
+      }
+    };
+    const [set, count] = [await keyOf('set', 0), await keyOf('count', 1)];
+    const client = ring.connect(1);
+    const last = async (...lines: readonly string[]): Promise<unknown> => {
+      const answers = lines.map((line) => client.send(...line.split(' ')));
+      return (await ring.time.run(Promise.all(answers))).at(-1);
+    };
+    await last('MULTI', `SADD ${set} old`, `INCR ${count}`, 'EXEC');
+    await last(`DEL ${set}`, `SADD ${set} x y`);
+    await ring.time.advance(8000);
+    await ring.time.run(ring.stop(0));
+    await ring.time.run(ring.start(0));
+    await ring.time.advance(5000);
+    expect(await last(`WATCH ${set}`, 'MULTI', `INCR ${count}`, 'EXEC')).to.deep.equal([2]);
+  });
+});
