@@ -156,6 +156,33 @@ describe('a transaction with commands that name no key, at a node that owns none
     });
   }
 
+  it('runs a script as the user of an AUTH before it', async () => {
+    const script = "return redis.call('SET', KEYS[1], 1)";
+    for (const node of ring.present) {
+      await ring.run(node, 'ACL', 'SETUSER', 'reader', 'on', '>word', '~*', '+@all', '-set');
+      const client = ring.connect(node);
+      client.send('MULTI');
+      client.send('AUTH', 'reader', 'word');
+      client.send('EVAL', script, 1, 'guarded');
+      await ring.time.run(client.send('EXEC'));
+      expect(await ring.run(node, 'EXISTS', 'guarded'), `node ${node}`).to.equal(0);
+    }
+  });
+
+  it('remembers what it reads behind CLIENT TRACKING', async () => {
+    for (const node of ring.present) {
+      const client = ring.connect(node);
+      for (const line of ['HELLO 3', 'MULTI', 'CLIENT TRACKING ON', 'GET cached']) {
+        client.send(...line.split(' '));
+      }
+      await ring.time.run(client.send('EXEC'));
+      await ring.run(0, 'SET', 'cached', node);
+      await ring.time.advance(100);
+      const told = ring.at(node).messagesTo(client.session);
+      expect(told, `node ${node}`).to.deep.equal([['invalidate', ['cached']]]);
+    }
+  });
+
   it('answers each command in its place, and leaves the connection as they have', async () => {
     for (const node of ring.present) {
       const client = ring.connect(node);

@@ -151,9 +151,19 @@ function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Reply> {
     return delegateAll(call, node, watched, queue);
   }
   if (ports.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
-  return session.contexts === undefined && ports.members.allCan('keyless-batches')
+  const maySplit = session.contexts === undefined && !setsTermsForRing(queue);
+  return maySplit && ports.members.allCan('keyless-batches')
     ? delegateSome(call, node, batch)
     : execApart(call, watched, queue, keys);
+}
+
+/** They say as whom later commands run, or what the client hears of them. */
+const termSetters = new Set(['auth', 'hello', 'client|tracking', 'client|caching']);
+
+/** Whether a command of this node has to run before one that a peer would run. */
+function setsTermsForRing(queue: readonly QueuedCommand[]): boolean {
+  const at = queue.findIndex(({ entry }) => termSetters.has(entry.fullName));
+  return at >= 0 && queue.slice(at).some(isOfRing);
 }
 
 /** What speaks of this node or this connection runs here, once the peer has run the rest. */
