@@ -3,7 +3,7 @@
  * of the keys. Readers wait until W nodes hold what they are shown.
  */
 import { RedisError } from '../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
+import { after, Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { foundOf } from '../base/lists.ts';
 import { longMin } from '../base/long-turns.ts';
 import { decodeRecord, encodeRecord } from '../causal/record-codec.ts';
@@ -54,6 +54,8 @@ interface Unheld {
 /** W nodes cannot hold the unit until a node that has just been let in has come up. */
 export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
 
+const overtaken = 'UNCERTAIN this node stood still: later writes may have overtaken this one';
+
 export class UnitCommits {
   readonly #parts: CommitParts;
   readonly #waits: RingWaits;
@@ -99,9 +101,17 @@ export class UnitCommits {
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
     });
     const { flushed, done } = flushes.size === 0 ? write() : this.#parts.store.asOne(write);
-    if (unheld.length + flushed.length === 0) return done;
+    const held = outcome.comesFirst ? this.#unlessOvertaken(done, terms.life) : done;
+    if (unheld.length + flushed.length === 0) return held;
     const spread = unheld.map((read) => this.#spread(read));
-    return Promise.all([done, ...flushed, ...spread]).then(nothing);
+    return Promise.all([held, ...flushed, ...spread]).then(nothing);
+  }
+
+  /** A standstill may fall into a decision, or between that and its messages. */
+  #unlessOvertaken(done: Later<void>, { sinceMs }: Life): Later<void> {
+    return after(done, () => {
+      if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(overtaken);
+    });
   }
 
   /** Goes ahead of what the unit has written since, to every member. */

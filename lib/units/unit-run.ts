@@ -38,9 +38,16 @@ export interface Outcome {
   readonly flushes: ReadonlyMap<number, Stamp>;
   /** All that it has done is to take these out for its client. */
   readonly taken: readonly Taken[];
+  /** See `Unit.mustComeFirst`. */
+  readonly comesFirst: boolean;
 }
 
-const readOnly = { changed: [], flushes: new Map<number, Stamp>(), taken: [] } as const;
+const readOnly = {
+  changed: [],
+  flushes: new Map<number, Stamp>(),
+  taken: [],
+  comesFirst: false,
+} as const;
 
 /** Keys of one unit. */
 const keysMax = 1_000_000;
@@ -97,7 +104,8 @@ export class UnitRun<T> {
       const { changed, flushes } = view;
       const isReader = changed.length + flushes.size === 0;
       const drafts = isReader ? view.allDrafts : view.drafts;
-      const done = this.#ground.commit({ changed, drafts, flushes, taken: view.taken });
+      const { comesFirst } = unit;
+      const done = this.#ground.commit({ changed, drafts, flushes, taken: view.taken, comesFirst });
       if (!isLater(done)) {
         unit.committed();
         return { value };
@@ -162,6 +170,7 @@ class RunningUnit implements Unit {
   readonly nowMs: number;
   /** Of an attempt that has emptied a database, which cannot be taken back by itself. */
   failure: unknown;
+  comesFirst = false;
   readonly #steps: Steps;
   readonly #furthest: number;
   #asked = 0;
@@ -264,6 +273,10 @@ class RunningUnit implements Unit {
       if (this.view.flushes !== flushes) this.failure ??= error;
       throw error;
     }
+  }
+
+  mustComeFirst(): void {
+    this.comesFirst = true;
   }
 
   onCommit(run: () => void): void {

@@ -74,6 +74,11 @@ export interface Unit {
    * has emptied a database, the whole unit fails for that.
    */
   attempt<T>(run: () => T): T;
+  /**
+   * What it writes is of no use behind later writes to its keys. So it ends with `-UNCERTAIN` if
+   * another node may have decided on them before the owners had it.
+   */
+  mustComeFirst(): void;
   /** Called when the unit is committed. */
   onCommit(run: () => void): void;
 }

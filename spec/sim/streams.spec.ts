@@ -48,6 +48,30 @@ describe('a stream in a simulated ring', () => {
     expect(new Set(ids).size).to.equal(21);
   });
 
+  it('confirms no entry for a group that its node has stood still with', async () => {
+    const ring = await new SimRing(57, { nodes: 3, network: { delayMs: () => 10 } }).found();
+    await ring.run(0, 'XGROUP', 'CREATE', '{s}jobs', 'team', 0, 'MKSTREAM');
+    const keys = ['{s}jobs', '{s}news'];
+    for (const key of keys) await ring.run(0, 'XADD', key, '1-0', 'n', 1);
+    const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', 's')) as readonly string[];
+    const first = ring.machines.findIndex(({ host }) => host === name);
+    const seen = new Set<string>();
+    for (const key of keys) {
+      for (const afterMs of [5, 15, 25, 35]) {
+        await ring.time.advance(5000);
+        const answer = ring.begin(first, ring.session(first), 'XADD', key, '*', 'n', 2);
+        await ring.time.advance(afterMs);
+        if (!answer.pending) continue;
+        ring.pause(first);
+        await ring.time.advance(1500);
+        ring.resume(first);
+        const [code = 'id'] = /^-\w+/.exec(String(await ring.time.run(answer))) ?? [];
+        if (code !== '-UNAVAILABLE') seen.add(`${key} ${code}`);
+      }
+    }
+    expect([...seen]).to.deep.equal(['{s}jobs -UNCERTAIN', '{s}news id']);
+  });
+
   it('keeps what is pending on both sides, and forgets what either has acknowledged', async () => {
     const ring = await new SimRing(52, { nodes: 3, directives }).found();
     for (const id of ['1-0', '2-0', '3-0', '4-0']) await ring.run(1, 'XADD', 's', id, 'n', id);

@@ -1,10 +1,12 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
+
 import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import { type Command, drawn, wallMsOf } from '../command.ts';
 import { wrongArgumentCount } from '../errors.ts';
 import { firstArgument } from '../key-positions.ts';
+import { unitOf } from '../together.ts';
 import { type ChoosesId, readNewId } from './new-id.ts';
 import { asTheyAre, changesStream, entryReply, onStream, readIds } from './on-stream.ts';
 import type { Stream } from './stream.ts';
@@ -64,6 +66,8 @@ const xadd = changesStream(readNewEntry, (stream, entry, { call, key, tell }) =>
   const id = chooseId({ last, nowMs, place });
   if (id <= last) throw new RedisError(notAbove);
   stream.add(id, fields);
+  // A group that has read a later entry never gets this one.
+  if (call.ports.severalMembers && stream.hasGroups) unitOf(call).mustComeFirst();
   tell('xadd');
   if (trimming !== undefined && trim(stream, trimming, call.ports.settings) > 0) tell('xtrim');
   return shownId(id);

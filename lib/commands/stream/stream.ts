@@ -10,6 +10,7 @@ import {
   type Facts,
   factsName,
   factsValue,
+  groups,
   noFacts,
   type Prefix,
   readEntry,
@@ -46,6 +47,10 @@ export class Stream {
 
   get length(): number {
     return this.elements.size - this.#rankOf(entries);
+  }
+
+  get hasGroups(): boolean {
+    return this.count('name', groups) > 0;
   }
 
   /** How many entries come before this id. */
