@@ -10,7 +10,6 @@ import { copied, copyInto, u48Max, viewOf } from '../base/bytes.ts';
 import { parseDouble } from '../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../base/errors.ts';
 import { fitsInt64, parseInt64, parseInteger } from '../updates/integers.ts';
-import type { ExpireCondition } from '../updates/update.ts';
 
 /** An argument that exists, because the arity of the command was checked. */
 export function argument(args: readonly Buffer[], index: number): Buffer {
@@ -156,8 +155,6 @@ export const expiryForms = {
 } as const satisfies { readonly [word: string]: ExpiryForm };
 
 /** What EXPIRE says without NX, XX, GT and LT. */
-export const unconditionally: ExpireCondition = { nx: false, xx: false, gt: false, lt: false };
-
 /** An expiry option as it was found, not yet read: Redis checks the grammar first. */
 export interface ExpiryOption {
   readonly form: ExpiryForm;

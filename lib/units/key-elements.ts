@@ -285,7 +285,8 @@ export class KeyElements {
 
   /** `remove` takes these out, and the client is going to have them. */
   take(elements: readonly Element[], remove: () => void): void {
-    this.#changes.taking({ place: this.#head.place, kind: this.kind, elements }, remove);
+    const { kind, expireAtMs } = this;
+    this.#changes.taking({ place: this.#head.place, kind, elements, expireAtMs }, remove);
   }
 
   /** Lets each owner drop the rows of elements that went long ago. */

@@ -20,6 +20,7 @@ import type { Stamp } from '../causal/record.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import type { Place } from '../records/place.ts';
+import { unconditionally } from '../updates/update.ts';
 import { commitWith, decodeLabel, encodeLabel, type NumberedTaken } from './parcel-messages.ts';
 import { ParcelNews } from './parcel-news.ts';
 import { StoredParcels } from './stored-parcels.ts';
@@ -282,16 +283,21 @@ export class Parcels {
   }
 }
 
-/** Answers how many were not there. */
+/** Answers how many were not there. A key that is made anew for them gets the expiry that it had. */
 function putBack(unit: Unit, taken: readonly Taken[]): number {
   let count = 0;
-  for (const { place, kind, elements } of taken) {
+  for (const { place, kind, elements, expireAtMs = 0 } of taken) {
     const there = unit.elements(place.db, place.key, kind);
+    const expires = expireAtMs !== 0 && !there.isThere;
+    if (expires && expireAtMs <= unit.nowMs) continue;
     for (const { name, value } of elements) {
       if (there.has(name)) continue;
       there.set(name, value);
       count += 1;
     }
+    if (!expires) continue;
+    const expiry = { kind: 'expire', expireAtMs, condition: unconditionally } as const;
+    unit.once(() => unit.coordinator.update(place.db, place.key, expiry));
   }
   return count;
 }

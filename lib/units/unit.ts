@@ -89,6 +89,8 @@ export interface Taken {
   readonly place: Place;
   readonly kind: ElementKind;
   readonly elements: readonly { readonly name: string; readonly value: string }[];
+  /** That of the key; only the process that has taken them knows it. */
+  readonly expireAtMs?: number;
 }
 
 /**

@@ -19,6 +19,8 @@ export type ExpireCondition = {
   readonly lt: boolean;
 };
 
+export const unconditionally: ExpireCondition = { nx: false, xx: false, gt: false, lt: false };
+
 export type Update =
   /** expireAtMs 'keep': KEEPTTL. condition: nx only if absent, xx only if present. */
   | {

@@ -288,6 +288,24 @@ describe('an element on its way to its client', () => {
     }
   });
 
+  it('brings the expiry of its key back with it, and stays away once that has passed', async () => {
+    const keys = ring.present.flatMap((node) => [`lasting ${node}`, `brief ${node}`]);
+    for (const [at, key] of keys.entries()) {
+      const node = Math.floor(at / 2);
+      await ring.run(node, 'RPUSH', key, 'reply');
+      await ring.run(node, 'PEXPIRE', key, key.startsWith('brief') ? 500 : 600_000);
+      const session = ring.session(node);
+      session.parcels = [];
+      await ring.time.run(Promise.resolve(ring.begin(node, session, 'LPOP', key)));
+    }
+    await ring.time.advance(backMs);
+    for (const key of keys) {
+      const leftMs = await ring.run(0, 'PTTL', key);
+      if (key.startsWith('brief')) expect(leftMs, key).to.equal(-2);
+      else expect(leftMs, key).to.be.above(0);
+    }
+  });
+
   it('is back when the client has gone without it, and counted once, at one node too', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {

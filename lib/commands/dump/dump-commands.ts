@@ -8,6 +8,7 @@ import { dumped, isDump, restored } from '../../rdb/dump.ts';
 import type { RdbCollection, RdbValue } from '../../rdb/value.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
+import { unconditionally } from '../../updates/update.ts';
 import { lookUpAny, update } from '../access.ts';
 import {
   argument,
@@ -17,7 +18,6 @@ import {
   firstKey,
   integer64,
   Options,
-  unconditionally,
 } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { anyElementsOf, replaceByFill, replaceElements } from '../elements.ts';

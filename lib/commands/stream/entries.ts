@@ -1,5 +1,4 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
-
 import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';

@@ -7,6 +7,7 @@ import { after, shaped } from '../../base/later.ts';
 import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import type { Update } from '../../updates/update.ts';
+import { unconditionally } from '../../updates/update.ts';
 import {
   bytesOrNull,
   counted,
@@ -24,7 +25,6 @@ import {
   expiryInstant,
   isWord,
   Options,
-  unconditionally,
 } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import type { AccessPath } from '../in-flight.ts';
