@@ -16,7 +16,7 @@ import { evaluate, fromBytes, messageOf } from './run.ts';
 import { openSession } from './session.ts';
 import { badName, libraryShebang, namePattern } from './shebang.ts';
 import { SyntaxFault } from './syntax/lexer.ts';
-import { failCall, LuaError } from './values/failure.ts';
+import { caught, failCall, LuaError } from './values/failure.ts';
 import { machine } from './values/machine.ts';
 import { isText, textOf } from './values/numbers.ts';
 import { Table } from './values/table.ts';
@@ -30,9 +30,18 @@ interface Registered extends LibraryFunction {
 /** What a library that is being loaded has registered, by names in lower case; undefined: none. */
 let registered: Map<string, Registered> | undefined;
 
+/** The one that a call has come for, as it is spelled there: the others need no second look. */
+let wanted: string | undefined;
+
+function isOther([first]: readonly Value[], name: string): boolean {
+  const given = first instanceof Table ? first.field('function_name') : first;
+  return typeof given === 'string' && given !== name;
+}
+
 function registerFunction(...args: Value[]): Results {
   // Redis has no such function once the library is there.
   if (registered === undefined) return failCall(undefined);
+  if (wanted !== undefined && isOther(args, wanted)) return none;
   const found = args.length === 1 ? fromTable(args[0]) : fromPair(args);
   if (!namePattern.test(found.name)) refuse(badName);
   const name = found.name.toLowerCase();
@@ -103,7 +112,10 @@ function flagsOf(given: Value): ReadonlySet<ScriptFlag> {
   }
   const names = given.list.slice(0, given.length);
   return new Set(
-    names.map((name) => scriptFlags.find((flag) => flag === name) ?? refuse('unknown flag given')),
+    names.map((name) => {
+      const text = typeof name === 'string' ? name.toLowerCase() : '';
+      return scriptFlags.find((flag) => flag === text) ?? refuse('unknown flag given');
+    }),
   );
 }
 
@@ -127,7 +139,11 @@ const globals = globalsWith({
 
 /** While a library is loaded, its own code sees nothing but this. */
 const loadingGlobals = strict({
-  redis: strict({ ...loadingLibrary, register_function: registerFunction }),
+  redis: strict({
+    ...loadingLibrary,
+    log: (...args: Value[]) => (wanted === undefined ? loadingLibrary.log(...args) : none),
+    register_function: registerFunction,
+  }),
 });
 
 /** Throws a `RedisError`. `checkpoint`: see `ScriptRun`. */
@@ -149,8 +165,7 @@ class LoadedLibrary implements FunctionLibrary {
     try {
       this.functions = this.#register();
     } catch (error) {
-      if (!(error instanceof LuaError)) throw error;
-      throw new RedisError(`ERR Error registering functions: ${utf8Of(messageOf(error))}`);
+      throw new RedisError(`ERR Error registering functions: ${utf8Of(messageOf(caught(error)))}`);
     }
     if (this.functions.size === 0) throw new RedisError('ERR No functions registered');
   }
@@ -159,15 +174,16 @@ class LoadedLibrary implements FunctionLibrary {
     const keys = Table.filled(fromBytes(run.keys));
     const argv = Table.filled(fromBytes(run.argv));
     return evaluate(this.#compiled.chunk, name, run, () => {
-      const called = this.#register().get(name);
+      const called = this.#register(this.functions.get(name)?.name).get(name);
       if (called === undefined) throw new Error(`the library has no function ${name}`);
       return called.callback(keys, argv);
     });
   }
 
-  #register(): Map<string, Registered> {
+  #register(only?: string): Map<string, Registered> {
     const found = new Map<string, Registered>();
     registered = found;
+    wanted = only;
     try {
       this.#compiled.main(undefined, undefined)();
       return found;

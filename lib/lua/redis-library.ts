@@ -6,9 +6,9 @@ import { stringArgument } from './library/arguments.ts';
 import { tagged, toValue, utf8Of } from './replies.ts';
 import { session } from './session.ts';
 import { sha1 } from './sha1.ts';
-import { LuaError } from './values/failure.ts';
+import { fail, LuaError } from './values/failure.ts';
 import { bytesFrom, sharedBytesFrom } from './values/latin1.ts';
-import { spendBytes, stringBytesMax } from './values/machine.ts';
+import { machine, spendBytes, stringBytesMax } from './values/machine.ts';
 import { isText, toNumber } from './values/numbers.ts';
 import type { Table } from './values/table.ts';
 import { none, type Results, type Value } from './values/value.ts';
@@ -45,7 +45,11 @@ function commandArguments(args: readonly Value[]): Buffer[] {
 }
 
 function call(args: readonly Value[]): CommandReply {
-  return session().run.call(commandArguments(args));
+  const words = commandArguments(args);
+  machine.isAtHost = true;
+  const reply = session().run.call(words);
+  machine.isAtHost = false;
+  return reply;
 }
 
 function isError(reply: CommandReply): boolean {
@@ -70,6 +74,8 @@ function log(...args: Value[]): Results {
   if (level === undefined) return refuse('First argument must be a number (log level).');
   if (level < 0 || level >= 4) refuse('Invalid debug level.');
   const parts = args.slice(1).flatMap((part) => (isText(part) ? [stringArgument(part, 2)] : []));
+  if (parts.reduce((sum, { length }) => sum + length, 0) > stringBytesMax)
+    fail('not enough memory');
   session().run.log?.(Math.trunc(level), utf8Of(parts.join(' ')));
   return none;
 }

@@ -4,7 +4,7 @@ import { resetJson } from './library/json.ts';
 import { errorOf, ReplyMaker, utf8Of } from './replies.ts';
 import { openSession } from './session.ts';
 import type { Chunk } from './values/chunk.ts';
-import { LuaError } from './values/failure.ts';
+import { caught, type LuaError } from './values/failure.ts';
 import { textFrom } from './values/latin1.ts';
 import { machine } from './values/machine.ts';
 import { isText, textOf } from './values/numbers.ts';
@@ -32,8 +32,8 @@ export function evaluate(
   try {
     const value = first(main());
     return new ReplyMaker(session.protocol).make(value);
-  } catch (error) {
-    if (!(error instanceof LuaError)) throw error;
+  } catch (thrown) {
+    const error = caught(thrown);
     const place = error.origin === undefined ? '' : ` script: ${name}, on ${error.origin}.`;
     const text = utf8Of(messageOf(error)) + place;
     if (typeof error.value === 'string' && exhausted.test(error.value)) run.exhausted?.(text);

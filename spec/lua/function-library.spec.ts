@@ -22,6 +22,8 @@ const libraries = [
   `${register}('f', function() return redis.register_function('g', function() end) end)`,
   `${first}local function add(name, f) redis.register_function(name, f) end add('f', function() return string.rep('a', 3) end)`,
   `${first}local names = {'e', 'f'} redis.register_function(names[2], function() return cjson.encode(names) end)`,
+  `${register}{function_name = 'f', ${callback}, flags = {'NO-WRITES'}}`,
+  `${register}('e', function() return 0 end) redis.register_function{FUNCTION_NAME = 'f', ${callback}}`,
   `${register}()`,
   `${register}('f')`,
   `${register}(1, 2, 3)`,

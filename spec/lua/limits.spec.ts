@@ -81,6 +81,10 @@ const endless = [
   `${long} local r = s:sub(1, -2) .. 'x' while true do local less = s < r end`,
   `${long} local t = {[s] = 1} while true do local x = t[s:sub(1, -2) .. 'y'] end`,
   "local p, t = ('x'):rep(17000), {} for i = 1, 1e5 do t[p .. (1e6 + i)] = 1 end",
+  "local t = {} for i = 1, 3000 do t['k' .. i] = i end while next(t) do t[next(t)] = nil end",
+  'local t = {} for i = 1, 1e5 do t[i] = i * 7919 % 100003 end table.sort(t)',
+  `cjson.decode('"' .. ('\\\\n'):rep(5e5) .. '"')`,
+  `cjson.encode(('"'):rep(1e6))`,
   'coroutine.wrap(function() while true do end end)()',
   'while true do coroutine.create(function() end) end',
   'while true do coroutine.resume(coroutine.create(function() while true do end end)) end',
@@ -100,6 +104,17 @@ const hungry = [
   "local s = ('x'):rep(6e7) local t = {} for i = 1, 100 do t[i] = s end redis.call(unpack(t))",
 ];
 
+const many = `${long} local t = {} for i = 1, 600 do t[i] = s end `;
+
+/** Each would make a string that is longer than V8 takes. */
+const beyondV8 = [
+  `${many} cmsgpack.pack(t)`,
+  `${many} cmsgpack.pack(unpack(t))`,
+  `${many} redis.log(1, unpack(t))`,
+  `${many} for i = 1, 600 do t[i] = {[s] = 1} end cjson.encode(t)`,
+  `${long} s:gsub('.+', ('%0'):rep(600))`,
+];
+
 /** Each calls `redis.call` where it is as deep as it can get. */
 const deep = [
   'local function f() local ok = pcall(f) if not ok then redis.call("deep") end end f()',
@@ -109,6 +124,7 @@ const deep = [
   `local t = {} for i = 1, 7000 do t[i] = t end
    local function f(a) if not pcall(f, unpack(a)) then redis.call("deep") end end f(t)`,
   'local function f(...) if not pcall(f, 1, ...) then redis.call("deep") end end f()',
+  'local t = setmetatable({}, {__call = function(t, ...) return (t(...)) end}) pcall(t, 1) redis.call("deep")',
   'local function f() for k in f do end end pcall(f) redis.call("deep")',
   'local function f() if not pcall(string.gsub, "a", "a", f) then redis.call("deep") end end f()',
   'local function f() if not pcall(table.sort, {2, 1}, f) then redis.call("deep") end end f()',
@@ -138,6 +154,17 @@ describe('the limits of scripts', () => {
       expect(errorOf(source)).to.match(/not enough memory|too large|halted/);
     });
   }
+
+  for (const source of beyondV8) {
+    it(`has not enough memory for ${source.slice(-40)}`, () => {
+      expect(runHere(source)).to.have.property('text').that.includes('not enough memory');
+    });
+  }
+
+  it('shows the same addresses in each run, whatever was shown before', () => {
+    runHere('return tostring(math)');
+    expect(runHere('return tostring({}) == tostring(math) and 1 or 0')).to.equal(0);
+  });
 
   it('leaves a command enough stack, however deep the script that calls it', () => {
     for (const source of deep) {

@@ -1,7 +1,7 @@
 /** The functions of Lua that are globals. */
 import { single } from '../compiler/constants.ts';
 import { invoke, metamethod, metatableOf } from '../values/call.ts';
-import { fail, failArgument, LuaError, position } from '../values/failure.ts';
+import { caught, fail, failArgument, LuaError } from '../values/failure.ts';
 import { machine, spend } from '../values/machine.ts';
 import { isText, numberText, textOf, toNumber } from '../values/numbers.ts';
 import { failSealed, index } from '../values/operators.ts';
@@ -23,15 +23,13 @@ import { intArgument, requireArgument, stringArgument, tableArgument } from './a
 /** As many values as Lua's stack takes. */
 export const resultsMax = 8000;
 
-/** Addresses are given when they are asked for, so every run shows the same. */
-const addresses = new WeakMap<object, string>();
-const firstAddress = 0x7f0000000000;
+const firstAddress = 0x7f0000000020;
 
+/** Addresses are given when they are asked for, so every run shows the same. */
 function addressOf(value: object): string {
-  const known = addresses.get(value);
-  if (known !== undefined) return known;
-  machine.addresses += 32;
-  const address = `0x${(firstAddress + machine.addresses).toString(16)}`;
+  machine.addresses ??= new Map();
+  const { addresses } = machine;
+  const address = addresses.get(value) ?? `0x${(firstAddress + 32 * addresses.size).toString(16)}`;
   addresses.set(value, address);
   return address;
 }
@@ -46,12 +44,6 @@ function toText(value: Value): Value {
   return `${typeName(value)}: ${addressOf(value)}`;
 }
 
-/** The value of a caught error, or what is no error of the script and goes on. */
-export function errorValue(error: unknown): Value {
-  if (error instanceof LuaError) return error.value;
-  throw error;
-}
-
 function succeeded(results: Results): readonly Value[] {
   return isList(results) ? [true, ...results] : [true, results];
 }
@@ -64,7 +56,7 @@ const pcall: LuaFunction = (...args) => {
   try {
     return succeeded(invoke(callee, ...rest));
   } catch (error) {
-    const value = errorValue(error);
+    const { value } = caught(error);
     machine.depth = depth;
     const message = value instanceof Table ? index(value, 'err') : undefined;
     return [false, isText(message) ? message : value];
@@ -78,15 +70,27 @@ const xpcall: LuaFunction = (...args) => {
   try {
     return succeeded(invoke(callee));
   } catch (error) {
-    const value = errorValue(error);
+    const { value } = caught(error);
     machine.depth = depth;
-    return [false, first(invoke(handler, value))];
+    return [false, handled(handler, value)];
   }
 };
 
+function handled(handler: Value, value: Value): Value {
+  const { depth } = machine;
+  try {
+    return first(invoke(handler, value));
+  } catch (error) {
+    caught(error);
+    machine.depth = depth;
+    return 'error in error handling';
+  }
+}
+
 const error: LuaFunction = (value, level) => {
   const at = level === undefined ? 1 : intArgument(level, 2);
-  throw new LuaError(isText(value) && at > 0 ? position(at) + textOf(value) : value);
+  if (isText(value) && at > 0) fail(textOf(value), at);
+  throw new LuaError(value);
 };
 
 function assert(...args: Value[]): Results {
@@ -97,7 +101,7 @@ function assert(...args: Value[]): Results {
 }
 
 const select: LuaFunction = (which, ...args) => {
-  if (which === '#') return args.length;
+  if (typeof which === 'string' && which.startsWith('#')) return args.length;
   const number = intArgument(which, 1);
   if (number < 0 ? -number > args.length : number === 0) failArgument(1, 'index out of range');
   return number < 0 ? args.slice(number) : args.slice(number - 1);

@@ -1,10 +1,9 @@
 /** The library `coroutine`. */
 import { Coroutine, pause } from '../values/coroutine.ts';
-import { failArgument, LuaError, position } from '../values/failure.ts';
+import { caught, failArgument, LuaError, position } from '../values/failure.ts';
 import { machine } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import { all, type LuaFunction, type Results, type Value } from '../values/value.ts';
-import { errorValue } from './base.ts';
 
 /** Functions of libraries cannot be coroutines. */
 function create(body: Value): Coroutine {
@@ -29,7 +28,7 @@ export const coroutine = {
     try {
       return [true, ...all(resume(resumed, args))];
     } catch (error) {
-      return [false, errorValue(error)];
+      return [false, caught(error).value];
     }
   },
   running: () => machine.coroutine,
@@ -40,7 +39,7 @@ export const coroutine = {
       try {
         return resume(thread, args);
       } catch (error) {
-        const value = errorValue(error);
+        const { value } = caught(error);
         throw new LuaError(isText(value) ? position(1) + textOf(value) : value);
       }
     };

@@ -153,6 +153,7 @@ export class JsonDecoder {
   }
 
   #escape(): string {
+    spend(stepsPerValue);
     const from = this.#at;
     const letter = this.#text[from + 1] ?? '';
     this.#at += 2;

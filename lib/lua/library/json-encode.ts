@@ -24,14 +24,21 @@ const special = /[^ !#-.0-[\]-~\x80-\xff]/;
 const allSpecial = new RegExp(special, 'g');
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
+/** V8 finds all matches in a text before it replaces the first. */
+const sliceBytes = 64 * 1024;
 
 function quoted(text: string): string {
   if (!special.test(text)) return `"${text}"`;
-  const escaped = text.replace(
-    allSpecial,
-    (char) => escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  let escaped = '';
+  for (let at = 0; at < text.length; at += sliceBytes) {
+    escaped += text.slice(at, at + sliceBytes).replace(allSpecial, escapeOf);
+  }
   return `"${escaped}"`;
+}
+
+function escapeOf(char: string): string {
+  spend(stepsPerValue);
+  return escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
 class JsonEncoder {
@@ -97,7 +104,7 @@ class JsonEncoder {
   }
 
   #key(key: Value): string {
-    if (typeof key === 'string') return quoted(key);
+    if (typeof key === 'string') return this.#counted(quoted(key));
     if (typeof key === 'number') return `"${this.#number(key)}"`;
     return refuse(key, 'table key must be a number or string');
   }

@@ -3,6 +3,7 @@ import { single } from '../compiler/constants.ts';
 import { enter, leave } from '../values/call.ts';
 import { fail, failArgument } from '../values/failure.ts';
 import { spend, spendBytes, step, stringBytesMax } from '../values/machine.ts';
+import { made } from '../values/operators.ts';
 import { Table } from '../values/table.ts';
 import { pairsOf } from '../values/traversal.ts';
 import { none, type Results, type Value } from '../values/value.ts';
@@ -199,7 +200,7 @@ function unpackFrom(bytes: string, limit: number, offset: number): Results {
 
 function pack(...values: Value[]): string {
   if (values.length === 0) failArgument(0, 'MessagePack pack needs input.');
-  return values.map((value) => packValue(value, 0)).join('');
+  return made(values.reduce<string>((bytes, value) => bytes + packValue(value, 0), ''));
 }
 
 export const messagePack = {

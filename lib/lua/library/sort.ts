@@ -65,6 +65,7 @@ class Sorting {
 
   /** What is less than the pivot goes below its place, which is the result. */
   #partition(low: number, high: number, middle: number): number {
+    spend(high - low);
     const pivot = this.#items[middle];
     this.#swap(middle, high - 1);
     let up = low;

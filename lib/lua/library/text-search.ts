@@ -32,8 +32,8 @@ const find: LuaFunction = (subject, search, position, isPlain) => {
   const pattern = stringArgument(search, 2);
   const start = startOf(text, position);
   if (isTrue(isPlain) || !magic.test(untilZero(pattern))) {
-    spendBytes(text.length - start);
     const at = text.indexOf(pattern, start);
+    spendBytes((at < 0 ? text.length : at + pattern.length) - start);
     return at < 0 ? undefined : [at + 1, at + pattern.length];
   }
   return searched(new Matcher(text, pattern), start, (matcher, from, end) => [
@@ -104,9 +104,15 @@ function replacerOf(replacement: Value): Replacer {
 
 /** `%0` to `%9` in a replacement; `%` before anything else is taken away, and at the end a zero. */
 function filledIn(text: string, matcher: Matcher, from: number, end: number): string {
+  let length = 0;
   return text.replace(/%(.?)/gs, (_, sign: string) => {
-    if (sign === '0') return matcher.text.slice(from, end);
-    return /[1-9]/.test(sign) ? textOf(matcher.capture(Number(sign) - 1, from, end)) : sign || '\0';
+    if (!/\d/.test(sign)) return sign || '\0';
+    const part =
+      sign === '0'
+        ? matcher.text.slice(from, end)
+        : textOf(matcher.capture(Number(sign) - 1, from, end));
+    length += part.length;
+    return length > stringBytesMax ? fail('not enough memory') : part;
   });
 }
 

@@ -66,7 +66,13 @@ export function callable(callee: Value): LuaFunction {
   const method = metamethod(callee, '__call');
   if (typeof method === 'function') {
     const { pausing } = method;
-    const call: LuaFunction = (...args) => method(callee, ...args);
+    const call: LuaFunction = (...args) => {
+      const words = wordsPerCall + 2 * args.length;
+      enter(words);
+      const results = method(callee, ...args);
+      leave(words);
+      return results;
+    };
     if (pausing !== undefined) call.pausing = (...args) => pausing(callee, ...args);
     return call;
   }

@@ -23,19 +23,35 @@ const coroutineCaller = 'continueCoroutine';
 const stepsPerError = 200;
 const stepsPerFrame = 10;
 /** Enough for the caller and the callers next to it, unless a library recurses. */
-const nearFrames = 30;
+const nearFrames = 12;
 
-export class LuaError extends Error {
+/** No `Error`, which would take V8's stack once more. */
+export class LuaError {
   readonly value: Value;
   /** Where it came up, as uncaught errors show it; undefined: nowhere in a script. */
   readonly origin: string | undefined;
 
   constructor(value: Value, origin = originOf(levels()[0])) {
-    super('an error of a script');
     this.value = value;
     this.origin = origin;
     spend(stepsPerError);
   }
+}
+
+/** What V8 says at its own limits, and what Lua says there. */
+const limitsOfV8: ReadonlyMap<string, string> = new Map([
+  ['Maximum call stack size exceeded', 'stack overflow'],
+  ['Invalid string length', 'not enough memory'],
+  ['Invalid array length', 'not enough memory'],
+]);
+
+/** The error of a script that was thrown; anything else is thrown on. */
+export function caught(thrown: unknown): LuaError {
+  if (thrown instanceof LuaError) return thrown;
+  const isOwn = thrown instanceof RangeError && !machine.isAtHost;
+  const message = isOwn ? limitsOfV8.get(thrown.message) : undefined;
+  if (message === undefined) throw thrown;
+  return new LuaError(message);
 }
 
 function originOf(level: Level | undefined): string | undefined {
@@ -84,69 +100,78 @@ function stack(limit: number): readonly NodeJS.CallSite[] {
 }
 
 /** `user_script:1: `: where the function of this level stands; 1 called what fails. */
-export function position(level: number): string {
-  const near = levels();
+export function position(level: number, near: readonly Level[] = levels()): string {
   const found = near.length < level ? levelsWithin(Number.POSITIVE_INFINITY) : near;
   const { chunk, site } = found[level - 1] ?? {};
   const isLost = site?.call?.isTail === true && found[level - 2]?.chunk !== undefined;
   return chunk === undefined || site === undefined || isLost ? '' : `${chunk.name}:${site.line}: `;
 }
 
-/** A function of a library fails: the message says where it was called. */
-export function fail(message: string): never {
-  throw new LuaError(position(1) + message);
+/** `near`, here and below: the stack is taken once for an error, because that costs most. */
+function failAt(near: readonly Level[], message: string, level = 1): never {
+  throw new LuaError(position(level, near) + message, originOf(near[0]));
 }
 
-/** The operation that the code of a script is at; undefined: a function of a library is at one. */
-function operation(): Site | undefined {
-  const [level] = levels();
-  return level?.direct === true && level.site?.call === undefined ? level.site : undefined;
+/** A function of a library fails: the message says where it was called, or its caller. */
+export function fail(message: string, level = 1): never {
+  return failAt(levels(), message, level);
+}
+
+/** The place of a call or an operation in the code of a script; undefined: a library is at one. */
+function siteOf([level]: readonly Level[]): Site | undefined {
+  return level?.direct === true ? level.site : undefined;
+}
+
+function operation(near: readonly Level[]): Site | undefined {
+  const site = siteOf(near);
+  return site?.call === undefined ? site : undefined;
 }
 
 /** An operation of the language fails: the message says where, if that is in a script. */
-export function failOperation(message: string): never {
-  throw new LuaError((operation() === undefined ? '' : position(1)) + message);
+export function failOperation(message: string, near: readonly Level[] = levels()): never {
+  if (operation(near) !== undefined) failAt(near, message);
+  throw new LuaError(message, originOf(near[0]));
 }
 
 /** An operand, counted from 0, is not of a type that the operation takes. */
 export function failOperand(action: string, value: Value, operand: number): never {
-  const name = operation()?.names[operand];
+  const near = levels();
+  const name = operation(near)?.names[operand];
   const type = `a ${typeName(value)} value`;
-  return failOperation(`attempt to ${action} ${name ? `${name} (${type})` : type}`);
+  return failOperation(`attempt to ${action} ${name ? `${name} (${type})` : type}`, near);
 }
 
 /** What is called is no function. */
 export function failCall(callee: Value): never {
-  const [level] = levels();
-  const name = level?.direct === true ? level.site?.names[0] : undefined;
+  const near = levels();
+  const name = siteOf(near)?.names[0];
   const type = `a ${typeName(callee)} value`;
   const isNamed = name !== undefined && name !== '' && !name.includes("'(");
-  throw new LuaError(`${position(1)}attempt to call ${isNamed ? `${name} (${type})` : type}`);
+  return failAt(near, `attempt to call ${isNamed ? `${name} (${type})` : type}`);
 }
 
 /** Argument `number`, from 1, of the library function that is being run. */
-export function failArgument(number: number, message: string): never {
-  const [level] = levels();
-  const label = level?.direct === true ? level.site?.names[0] : undefined;
-  const [, kind, name] = /^(\w+) '(.*)'$/s.exec(label ?? '') ?? [];
+export function failArgument(
+  number: number,
+  message: string,
+  near: readonly Level[] = levels(),
+): never {
+  const [, kind, name] = /^(\w+) '(.*)'$/s.exec(siteOf(near)?.names[0] ?? '') ?? [];
   const isMethod = kind === 'method';
   const shown = isMethod ? number - 1 : number;
-  if (isMethod && shown === 0) return fail(`calling '${name}' on bad self (${message})`);
-  return fail(`bad argument #${shown} to '${name ?? '?'}' (${message})`);
+  if (isMethod && shown === 0) return failAt(near, `calling '${name}' on bad self (${message})`);
+  return failAt(near, `bad argument #${shown} to '${name ?? '?'}' (${message})`);
 }
 
 export function failType(number: number, expected: string, value: Value): never {
-  const isMissing = value === undefined && number > passedArguments();
-  return failArgument(
-    number,
-    `${expected} expected, got ${isMissing ? 'no value' : typeName(value)}`,
-  );
+  const near = levels();
+  const isMissing = value === undefined && number > passedArguments(siteOf(near));
+  const found = isMissing ? 'no value' : typeName(value);
+  return failArgument(number, `${expected} expected, got ${found}`, near);
 }
 
 /** How many arguments the library function that is being run was given. */
-function passedArguments(): number {
-  const [level] = levels();
-  const site = level?.direct === true ? level.site : undefined;
+function passedArguments(site: Site | undefined): number {
   if (site?.call?.args === undefined) return machine.passed;
   return site.names[0]?.startsWith('method') ? site.call.args + 1 : site.call.args;
 }

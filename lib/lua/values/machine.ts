@@ -34,8 +34,10 @@ class Machine {
   random: bigint | undefined;
   /** Has its first state. */
   chance: { readonly seed: number } = { seed: 0 };
-  /** For the addresses that `tostring` shows. */
-  addresses = 0;
+  /** What `tostring` has shown of tables and functions; undefined: nothing yet. */
+  addresses: Map<object, string> | undefined;
+  /** The host runs a command. */
+  isAtHost = false;
   chunks: Chunk[] = [];
   /** The coroutine that runs; undefined: the script itself. */
   coroutine: Thread | undefined;
@@ -50,7 +52,8 @@ class Machine {
     this.depth = 0;
     this.random = undefined;
     this.chance = chance;
-    this.addresses = 0;
+    this.addresses = undefined;
+    this.isAtHost = false;
     this.chunks = [chunk];
     this.coroutine = undefined;
     this.nested = 0;

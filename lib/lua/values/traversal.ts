@@ -45,15 +45,18 @@ class Pairs implements Traversal {
       const at = this.#place;
       this.#place += 1;
       this.value = at < list.length ? list[at] : table.get(at + 1);
-      if (this.value === undefined) continue;
-      this.key = at + 1;
-      return true;
+      if (this.value !== undefined) {
+        this.key = at + 1;
+        return true;
+      }
+      step();
     }
     while (this.#place < this.#itemsEnd + this.#nodes.length) {
       this.key = this.#nodes[this.#place - this.#itemsEnd];
       this.#place += 1;
       this.value = table.get(this.key);
       if (this.value !== undefined) return true;
+      step();
     }
     return false;
   }

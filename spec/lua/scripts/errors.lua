@@ -53,6 +53,10 @@ return {xpcall(function() return 1, 2 end, error)}
 
 return xpcall(error)
 
+return {xpcall(function() error('a') end, function() error('b') end)}
+
+return select('#all', 1, 2)
+
 return {pcall(function() local x = nil return x.y end)}
 
 local x return x.y
