@@ -9,6 +9,7 @@
  * estimate, so a call does not look at it if its function is among the known ones.
  */
 import { RedisError } from '../base/errors.ts';
+import { nothing } from '../base/later.ts';
 import { type Coordinator, pageKeysMax } from '../coordinator/common/coordinator.ts';
 import { loadLibrary } from '../lua/function-library.ts';
 import type { FunctionLibrary } from '../lua/host.ts';
@@ -54,6 +55,7 @@ export class FunctionCache {
   /** Of what was read last; undefined: there has been a change since. */
   #extent: Extent | undefined;
   #readAtMs = 0;
+  #lastChange: Promise<void> = Promise.resolve();
 
   constructor(kept: KeptNames) {
     this.#kept = kept;
@@ -65,6 +67,13 @@ export class FunctionCache {
     const isFresh = this.#extent !== undefined && clock.monotonicMs() - this.#readAtMs < freshMs;
     const isEnough = this.#extent === 'all' || libraryWith(this.#libraries, wanted) !== undefined;
     return isFresh && isEnough ? this.#libraries : undefined;
+  }
+
+  /** Runs what looks at the libraries and then stores some, after what this node has begun before. */
+  inTurn<T>(change: () => Promise<T>): Promise<T> {
+    const done = this.#lastChange.then(change);
+    this.#lastChange = done.then(nothing, nothing);
+    return done;
   }
 
   /** Of libraries that are there, and of some that were. */
@@ -141,16 +150,21 @@ export class FunctionCache {
   }
 }
 
-/** `name`: of a function, in lower case. */
+/**
+ * `name`: of a function, in lower case. Two libraries have it if they were loaded at the same time:
+ * then it is that of the first by name, at every node.
+ */
 export function libraryWith(
   libraries: Libraries | undefined,
   name: string | undefined,
 ): FunctionLibrary | undefined {
   if (name === undefined) return undefined;
+  let found: FunctionLibrary | undefined;
   for (const { library } of libraries?.values() ?? []) {
-    if (library.functions.has(name)) return library;
+    const isBefore = found === undefined || library.name < found.name;
+    if (isBefore && library.functions.has(name)) found = library;
   }
-  return undefined;
+  return found;
 }
 
 async function searched(coordinator: Coordinator): Promise<readonly string[]> {

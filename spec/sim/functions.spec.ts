@@ -59,3 +59,22 @@ for (const nodes of [1, 3]) {
     }
   });
 }
+
+describe('libraries with the same function that are loaded at the same moment', () => {
+  const loadAt = (ring: SimRing, node: number, name: string) => {
+    const source = `#!lua name=${name}\nredis.register_function('f', function() return '${name}' end)`;
+    return ring.begin(node, ring.session(node), 'FUNCTION', 'LOAD', source);
+  };
+
+  it('take turns at one node, so the second one is refused', async () => {
+    const ring = await new SimRing(50, { nodes: 3 }).found();
+    const answers = await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 0, 'a')]));
+    expect(answers).to.deep.equal(['b', '-ERR Function f already exists']);
+  });
+
+  it('leave all nodes with the same function, if different ones have taken them', async () => {
+    const ring = await new SimRing(50, { nodes: 3 }).found();
+    await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 1, 'a')]));
+    for (const node of ring.present) expect(await ring.run(node, 'FCALL', 'f', 0)).to.equal('a');
+  });
+});

@@ -8,7 +8,7 @@ import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument, isWord, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
-import { libraryWith } from '../function-cache.ts';
+import { type KnownLibrary, libraryWith } from '../function-cache.ts';
 import { helpSubcommand } from '../help.ts';
 import { inLine } from '../script-line.ts';
 import {
@@ -24,18 +24,22 @@ import {
 import { dumpLibraries, restoreLibraries } from './library-dumps.ts';
 import { kill, runScript, scriptArguments } from './run-script.ts';
 
-async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
+function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const options = new Options(args, 2);
   const replaces = args.length > 3 && options.take('replace');
   const source = own(options.value());
   if (!options.done)
     throw new RedisError(`ERR Unknown option given: ${argument(args, replaces ? 3 : 2)}`);
   const known = libraryFrom(call, source);
+  return call.functions.inTurn(() => add(call, known, replaces));
+}
+
+async function add(call: Call, known: KnownLibrary, replaces: boolean): Promise<Reply> {
   const { name } = known.library;
   const others = new Map(await storedLibraries(call));
   const stored = others.get(name);
   if (stored !== undefined && !replaces) {
-    if (isTold(call, stored, source)) return Buffer.from(name, 'latin1');
+    if (isTold(call, stored, known.source)) return Buffer.from(name, 'latin1');
     throw new RedisError(`ERR Library '${name}' already exists`);
   }
   others.delete(name);

@@ -8,7 +8,7 @@ import { dumpedLibraries, isDump, restoredLibraries } from '../../rdb/dump.ts';
 import { argument, isWord } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
-import type { KnownLibrary } from '../function-cache.ts';
+import type { KnownLibrary, Libraries } from '../function-cache.ts';
 import {
   isTold,
   librariesOf,
@@ -27,7 +27,7 @@ export const dumpLibraries: Handler = (call) =>
 /** What becomes of the libraries that are there. */
 const policies = ['append', 'replace', 'flush'] as const;
 
-export async function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<Reply> {
+export function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<Reply> {
   if (args.length > 4) throw new RedisError(wrongSubcommand('function', args[1]));
   const policy = policies.find((name) => isWord(args[3] ?? Buffer.from('append'), name));
   if (policy === undefined) {
@@ -43,6 +43,14 @@ export async function restoreLibraries(call: Call, args: readonly Buffer[]): Pro
     refuseTakenNames(known, brought.values());
     brought.set(name, known);
   }
+  return call.functions.inTurn(() => restore(call, brought, policy));
+}
+
+async function restore(
+  call: Call,
+  brought: Libraries,
+  policy: (typeof policies)[number],
+): Promise<Reply> {
   const others = new Map(await storedLibraries(call));
   const flushed = policy === 'flush' ? [...others.keys()].filter((name) => !brought.has(name)) : [];
   if (policy === 'flush') others.clear();
