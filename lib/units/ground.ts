@@ -17,7 +17,7 @@ export interface Ground {
   /** For a flush of these databases, which counts from the commit on and hides what was `read`. */
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
   /** Called with each step and each change of a unit, because many may take long. */
-  readonly goesOn?: (() => void) | undefined;
+  readonly goesOn?: ((steps?: number) => void) | undefined;
   /** Left out: there is no other node. */
   readonly owners?: Owners | undefined;
   /** The context of a client without the actors that the owners of the key have forgotten. */

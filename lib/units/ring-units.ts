@@ -174,7 +174,7 @@ export class RingUnits implements Units {
       },
       locator,
       limits: settings().limits,
-      goesOn: () => succession.goesOn(),
+      goesOn: (steps?: number) => succession.goesOn(steps),
       owners: this.#owners,
       withoutForgotten: this.#withoutForgotten,
       mayLoad: ({ slot }: Place) => ring.isOwner(slot),

@@ -214,8 +214,8 @@ class RunningUnit implements Unit {
     this.view.revive(db, key);
   }
 
-  goesOn(): void {
-    this.view.goesOn();
+  goesOn(steps?: number): void {
+    this.view.goesOn(steps);
   }
 
   once<A>(start: () => Later<A>): A {

@@ -350,8 +350,8 @@ export class UnitView implements Coordinator, UnitChanges {
     }
   }
 
-  goesOn(): void {
-    this.#ground.goesOn?.();
+  goesOn(steps?: number): void {
+    this.#ground.goesOn?.(steps);
   }
 
   ringOwners(): Owners | undefined {

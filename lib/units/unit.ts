@@ -61,7 +61,7 @@ export interface Unit {
    */
   asksFor(request: readonly Buffer[]): void;
   /** To be called with each step of a long loop: the other members hear that this node is there. */
-  goesOn(): void;
+  goesOn(steps?: number): void;
   /** The run is void, and goes on only to learn which keys it needs. */
   readonly isVoid: boolean;
   /** The step under way has run before, and has been counted. */

@@ -1400,6 +1400,8 @@ export const scenarios: { readonly [title: string]: string } = {
     GET kept
     EVAL_RO "return redis.call('get', 'k')" 0
     EVAL_RO "return redis.call('set', 'k', 1)" 0
+    EVAL_RO "return redis.call('publish', 'c', 1)" 0
+    EVAL_RO "return redis.call('pfcount', 'none')" 0
     EVAL_RO "#!lua\nreturn 1" 0
     EVAL_RO "#!lua flags=no-writes\nreturn 1" 0
     EVAL "#!lua flags=\nreturn 1" 0

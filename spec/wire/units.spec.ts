@@ -129,6 +129,20 @@ describe('units of work over a ring', () => {
     expect(await client.exists('long')).to.equal(0);
   });
 
+  it('end with nothing done if their commands take too long', async () => {
+    const client = clientAt(0);
+    await client.setrange('{slow}bits', 4_000_000, 'x');
+    const limit = (ms: number) =>
+      Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
+    const source =
+      "redis.call('set', KEYS[1], 1) for i = 1, 5000 do redis.call('bitcount', KEYS[2]) end";
+    await limit(50);
+    const answer = await client.eval(source, 2, '{slow}begun', '{slow}bits').catch(String);
+    await limit(5000);
+    expect(answer).to.match(/ran for more than 50 ms: it was ended/);
+    expect(await client.exists('{slow}begun')).to.equal(0);
+  });
+
   it('end with nothing done if they run out of stack or memory, unless they catch that', async () => {
     const client = clientAt(0);
     const run = (rest: string) =>

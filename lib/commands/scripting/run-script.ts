@@ -93,6 +93,7 @@ class Run implements ScriptRun {
   readonly #call: Call;
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
+  #lookAtMs: number;
   #memory: MemoryWatch | undefined;
 
   constructor(
@@ -107,6 +108,7 @@ class Run implements ScriptRun {
     const { session, ports } = call;
     const unit = unitOf(call);
     this.#startedAtMs = ports.system.clock.monotonicMs();
+    this.#lookAtMs = this.#startedAtMs + lookEveryMs;
     this.#call = within(call, unit, scriptSession(session, seen, this.#startedAtMs));
   }
 
@@ -125,7 +127,20 @@ class Run implements ScriptRun {
       this.#refusalOfNode(entry);
     if (refusal !== undefined) return this.#refused(refusal);
     unitOf(this.#call).asksFor(args);
-    return runInside(this.#call, entry, args) as CommandReply;
+    const reply = runInside(this.#call, entry, args) as CommandReply;
+    if (this.#call.session.turnAtMs > this.#lookAtMs) this.#afterLongCommands();
+    return reply;
+  }
+
+  /**
+   * A command is one step of a script, however long it takes. Between commands the node can show
+   * that it is there, so they have the whole time in a ring too.
+   */
+  #afterLongCommands(): void {
+    const { ports, session } = this.#call;
+    unitOf(this.#call).goesOn(Number.POSITIVE_INFINITY);
+    this.#lookAtMs = session.turnAtMs + lookEveryMs;
+    this.#endAfter(thresholdMs(ports));
   }
 
   #refused(refusal: ErrorReply): ErrorReply {
@@ -163,8 +178,11 @@ class Run implements ScriptRun {
         'ERR the script took more than 1 GB of memory: it was ended, and has changed nothing',
       );
     }
-    const limitMs = timeLimitMs(ports);
-    if (ports.system.clock.monotonicMs() < this.#startedAtMs + limitMs) return;
+    this.#endAfter(timeLimitMs(ports));
+  }
+
+  #endAfter(limitMs: number): void {
+    if (this.#call.ports.system.clock.monotonicMs() < this.#startedAtMs + limitMs) return;
     throw new RedisError(
       `ERR the script ran for more than ${limitMs} ms: it was ended, and has changed nothing`,
     );
@@ -184,9 +202,17 @@ const seedsMax = 2 ** 31;
 /** A node of a ring that is silent for longer is taken for down by the others. */
 const timeInRingMaxMs = 500;
 
-function timeLimitMs({ settings, severalMembers }: Ports): number {
-  const limitMs = settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
-  return severalMembers ? Math.min(limitMs, timeInRingMaxMs) : limitMs;
+const lookEveryMs = 20;
+
+function thresholdMs({ settings }: Ports): number {
+  return settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
+}
+
+function timeLimitMs(ports: Ports): number {
+  return Math.min(
+    thresholdMs(ports),
+    ports.severalMembers ? timeInRingMaxMs : Number.POSITIVE_INFINITY,
+  );
 }
 
 const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const;
@@ -212,6 +238,9 @@ function scriptSession(session: Session, seen: SeenContexts | undefined, nowMs: 
   return own;
 }
 
+/** Redis hands these on to its replicas, and so keeps them from scripts that only read. */
+const asWrites = new Set(['publish', 'spublish', 'pfcount']);
+
 const unknownCommand = new ErrorReply('ERR Unknown Redis command called from script');
 
 function refusalOf(
@@ -225,7 +254,7 @@ function refusalOf(
   if (entry.notInScripts) {
     return new ErrorReply('ERR This Redis command is not allowed from script');
   }
-  if (isReadOnly && entry.writes) {
+  if (isReadOnly && (entry.writes || asWrites.has(entry.name))) {
     return new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
   }
   return undefined;

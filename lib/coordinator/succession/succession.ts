@@ -187,8 +187,8 @@ export class Succession {
    * To be called with each step of a turn that may take long, so that no member takes this node for
    * down. One that is only slow gives no such signs: others are to take over.
    */
-  goesOn(): void {
-    this.#steps += 1;
+  goesOn(steps = 1): void {
+    this.#steps += steps;
     if (this.#steps < longTurnSteps) return;
     const { system, transport } = this.#ports;
     const nowMs = system.clock.monotonicMs();
