@@ -29,6 +29,7 @@ export class Elements {
   #mapMax: number;
   #store: ElementStore<unknown> = new MapStore();
   #isInSlabs = false;
+  #serials = 0;
   #orders: { [order in Order]?: Ranked } = {};
   /** The same as a list, for what changes all of them. */
   #kept: readonly Ranked[] = [];
@@ -79,12 +80,12 @@ export class Elements {
     return before;
   }
 
-  /** As `set`, for a name that is certainly not there. */
-  add(name: string, value: string): void {
+  /** As `set`, for a name that is certainly not there. `serial`: that of one that comes back. */
+  add(name: string, value: string, serial: number = this.#serials++): void {
     if (this.#watching.length > 0) this.#note(name);
     if (name.length > hashedCharsMax) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
     if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore();
-    const element = { name, value, hash: hashOf(name, this.#seed) };
+    const element = { name, value, hash: hashOf(name, this.#seed), serial };
     const item = this.#store.add(element);
     this.#lastName = undefined;
     for (const order of this.#kept) order.add(item, element);
@@ -92,6 +93,17 @@ export class Elements {
 
   /** Returns the value that it had; undefined: there was none. */
   delete(name: string): string | undefined {
+    return this.take(name)?.value;
+  }
+
+  /** Undoes the last `take`: the element is listed where it was. */
+  putBack({ name, value, serial }: Element): void {
+    if (this.has(name)) this.set(name, value);
+    else this.add(name, value, serial);
+  }
+
+  /** As `delete`, but returns the element. */
+  take(name: string): Element | undefined {
     const store = this.#store;
     const item = this.#find(name);
     if (item === undefined) return undefined;
@@ -102,7 +114,7 @@ export class Elements {
     this.#lastName = undefined;
     // Few among many places are hard to draw from, and memory goes only with the slabs.
     if (this.#isInSlabs && this.size < this.#mapMax / 8) this.#changeStore();
-    return element.value;
+    return element;
   }
 
   /** Adds the names of elements that come, change or go, until there are more than `changedMax`. */
@@ -180,7 +192,9 @@ export class Elements {
     const elements = [...this];
     this.#isInSlabs = !this.#isInSlabs;
     this.#store = this.#isInSlabs ? new SlabStore(this.#seed) : new MapStore();
-    for (const element of elements) this.#store.add(element);
+    for (const { name, value, hash } of elements) {
+      this.#store.add({ name, value, hash, serial: this.#serials++ });
+    }
     this.#orders = {};
     this.#kept = [];
     this.#lastName = undefined;

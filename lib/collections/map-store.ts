@@ -36,7 +36,10 @@ const orderings = Object.fromEntries(
 ) as { readonly [order in Order]: Ordering<Changeable> };
 
 export class MapStore implements ElementStore<Changeable> {
-  readonly #byName = new Map<string, Changeable>();
+  #byName = new Map<string, Changeable>();
+  #lastSerial = 0;
+  /** An element that has come back is not in its place yet. */
+  #isShuffled = false;
   /** Made for the first that is drawn at random. */
   #sampler: Sampler | undefined;
   #textBytes = 0;
@@ -66,6 +69,9 @@ export class MapStore implements ElementStore<Changeable> {
   }
 
   add(element: Element): Changeable {
+    const { serial = this.#lastSerial } = element;
+    if (serial < this.#lastSerial) this.#isShuffled = true;
+    else this.#lastSerial = serial;
     this.#byName.set(element.name, element);
     this.#textBytes += element.name.length + element.value.length;
     this.#sampler?.add(element);
@@ -101,6 +107,11 @@ export class MapStore implements ElementStore<Changeable> {
   }
 
   [Symbol.iterator](): IterableIterator<Changeable> {
+    if (this.#isShuffled) {
+      const entries = [...this.#byName].sort(([, a], [, b]) => (a.serial ?? 0) - (b.serial ?? 0));
+      this.#byName = new Map(entries);
+      this.#isShuffled = false;
+    }
     return this.#byName.values();
   }
 }

@@ -16,6 +16,8 @@ export interface Element {
   readonly value: string;
   /** Any 32 bits that follow from the name. */
   readonly hash: number;
+  /** Counts the elements of a collection as they came; left out: its store has its own way. */
+  readonly serial?: number;
 }
 
 export type Order = 'name' | 'value';

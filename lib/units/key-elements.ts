@@ -216,12 +216,12 @@ export class KeyElements {
       dot === undefined
         ? besideFills(draft, collection, true, undefined)
         : { vv: including(draft.vv, dot), siblings: [] };
-    const before = elements.delete(name) ?? '';
+    const before = elements.take(name) as Element;
     const { gone } = collection.watermark;
-    this.#change(draft, record, dot, () => elements.set(name, before));
+    this.#change(draft, record, dot, () => elements.putBack(before));
     if (elements.size === 0) this.#endEmptied();
     else if (collection.watermark.gone > gone) this.#coverGone(collection.watermark);
-    return before;
+    return before.value;
   }
 
   #endEmptied(): void {

@@ -27,6 +27,20 @@ describe('the elements of a key', () => {
     ['in slabs', 0],
     ['as objects and in slabs by turns', 100],
   ] as const) {
+    it(`are listed as before when what was taken is put back, ${what}`, () => {
+      fc.assert(
+        fc.property(fc.uniqueArray(fc.nat(49)), (places) => {
+          const elements = new Elements(1, mapMax);
+          for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
+          const listed = (): readonly string[] => Array.from(elements, ({ name }) => name);
+          const before = listed();
+          const taken = places.flatMap((at) => elements.take(`${at * 7}`) ?? []);
+          for (const element of taken.reverse()) elements.putBack(element);
+          expect(listed()).to.deep.equal(before);
+        }),
+      );
+    });
+
     it(`are a Map from names to values, ${what}`, () => {
       fc.assert(
         fc.property(steps, (changes) => {
