@@ -37,6 +37,8 @@ export interface Blocking {
   readonly takenFrom?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
   /** An element is for one client of each line (units/waiting-room.ts). */
   readonly lineOf?: (args: readonly Buffer[]) => string;
+  /** The request of the tries after the first, if that is another one. */
+  readonly whileWaiting?: (args: readonly Buffer[]) => readonly Buffer[];
   /** Left out: it waits on until a key holds what it can take. */
   readonly endOf?: EndOfWait;
   /**
@@ -61,7 +63,8 @@ export function blocking(command: Blocking): Handler {
     const waitOn = (reply: Reply, ended?: Reply): Later<Reply> => {
       if (!isNothing(reply)) return reply;
       if (ended !== undefined) return ended;
-      return call.session.mayWait ? waitFor(call, command, owned, timeoutMs) : leave(call.session);
+      if (!call.session.mayWait) return leave(call.session);
+      return waitFor(call, command, command.whileWaiting?.(owned) ?? owned, timeoutMs);
     };
     if (!isLater(first)) return waitOn(first);
     const tried = first.then(undefined, (error: unknown) => {

@@ -72,6 +72,20 @@ describe('a stream in a simulated ring', () => {
     expect([...seen]).to.deep.equal(['{s}jobs -UNCERTAIN', '{s}news id']);
   });
 
+  it('gives a consumer that has waited a thousand entries, and the next one the rest', async () => {
+    const ring = await new SimRing(58, { nodes: 3 }).found();
+    await ring.run(0, 'XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM');
+    const answers = ring.present.slice(1).map((node) => {
+      const read = `XREADGROUP GROUP g c${node} BLOCK 0 STREAMS s >`;
+      return ring.begin(node, ring.session(node), ...read.split(' '));
+    });
+    await ring.time.advance(100);
+    const source = "for i = 1, 1200 do redis.call('XADD', 's', '*', 'n', i) end";
+    await ring.run(0, 'EVAL', source, 1, 's');
+    const given = (await ring.time.run(Promise.all(answers))) as [string, Entry[]][][];
+    expect(given.map(([stream]) => stream?.[1].length)).to.have.members([1000, 200]);
+  });
+
   it('keeps what is pending on both sides, and forgets what either has acknowledged', async () => {
     const ring = await new SimRing(52, { nodes: 3, directives }).found();
     for (const id of ['1-0', '2-0', '3-0', '4-0']) await ring.run(1, 'XADD', 's', id, 'n', id);

@@ -49,6 +49,10 @@ const scenarios = {
     SUNION b missing a
     SINTER a b
     SDIFF a b
+    SADD wide 1 2 3 4 5 6 7 8 9
+    SADD one 2
+    SADD most 3 4 5 6
+    SDIFF wide one most missing
     SUNIONSTORE c a b
     SMEMBERS c
     SPOP c 100

@@ -18,6 +18,7 @@ const scenarios = {
     SORT l LIMIT 100 5
     SORT l LIMIT 0 0
     SORT l BY nosort
+    SORT l BY nosort BY w_*
     SORT l BY nosort DESC LIMIT 1 3
     SORT l BY nosort LIMIT 1 2
     SORT l BY nosort LIMIT 1 0

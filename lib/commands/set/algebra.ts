@@ -1,5 +1,6 @@
 /** What several sets have together: intersections, unions and differences, answered or stored. */
 import { RedisError } from '../../base/errors.ts';
+import { Elements } from '../../collections/elements.ts';
 import type { Element } from '../../collections/ordering.ts';
 import { type Reply, SetReply } from '../../protocol/reply.ts';
 import { argument, integerWithin, Options } from '../arguments.ts';
@@ -27,10 +28,20 @@ function union(sets: readonly Members[]): Iterable<Element> {
   return members.values();
 }
 
+const smallerBy = 4;
+
 /** The members of the first set that are in no other. */
-function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
-  for (const member of first ?? []) {
-    if (!others.some((set) => set.has(member.name))) yield member;
+export function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
+  if (first === undefined) return;
+  // Much smaller ones are asked as one: many of them must not cost the size of the first each.
+  const larger = others.filter(({ size }) => size * smallerBy >= first.size);
+  const ofSmaller = new Elements();
+  for (const set of others) {
+    if (set.size * smallerBy < first.size) for (const { name } of set) ofSmaller.set(name, '');
+  }
+  for (const member of first) {
+    const { name } = member;
+    if (!ofSmaller.has(name) && !larger.some((set) => set.has(name))) yield member;
   }
 }
 

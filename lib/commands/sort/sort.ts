@@ -53,8 +53,8 @@ function requestOf(call: Call, args: readonly Buffer[], mayStore: boolean): Requ
     } else if (mayStore && options.take('store')) storeAt = options.value();
     else if (options.take('by')) {
       const pattern = mapKey(options.value());
-      by = pattern.includes('*') ? patternOf(pattern) : 'none';
-      if (by !== 'none') refuseInCluster(call, 'BY');
+      if (pattern.includes('*')) refuseInCluster(call, 'BY');
+      by = pattern.includes('*') && by !== 'none' ? patternOf(pattern) : 'none';
     } else if (options.take('get')) {
       gets.push(patternOf(mapKey(options.value())));
       refuseInCluster(call, 'GET');
@@ -149,7 +149,9 @@ function directed(items: readonly string[], { isDescending }: Request): readonly
 
 /** What is missing, or empty, counts as 0. */
 function scoreOf(text: string | undefined): number {
-  return text === undefined || text === '' ? 0 : double(fromMapKey(text.trimStart()), noScore);
+  return text === undefined || text === ''
+    ? 0
+    : double(fromMapKey(text.replace(/^[ \t-\r]+/, '')), noScore);
 }
 
 function compare<T extends string | number>(a: T, b: T): number {

@@ -15,6 +15,7 @@ import { elementsToRead, storeElements, together } from '../elements.ts';
 import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { mapPaced, sortedPaced } from '../pacing.ts';
+import { difference as differenceOfSets } from '../set/algebra.ts';
 import { type Member, membersReply } from './replies.ts';
 
 interface Source {
@@ -65,10 +66,9 @@ function* intersection(sources: readonly Source[], aggregate: Aggregate): Iterab
 }
 
 /** The members of the first source that are in no other. */
-function* difference([first, ...others]: readonly Source[]): Iterable<Scored> {
-  for (const { name, value } of first?.members ?? []) {
-    if (!others.some(({ members }) => members.has(name))) yield [name, weighted(value, 1)];
-  }
+function* difference(sources: readonly Source[]): Iterable<Scored> {
+  const left = differenceOfSets(sources.map(({ members }) => members));
+  for (const { name, value } of left) yield [name, weighted(value, 1)];
 }
 
 /** Sums depend on the order in which they are made. */

@@ -177,6 +177,7 @@ function reads(forGroup: boolean): Handler {
     alone: (args: readonly Buffer[], at: number) =>
       streamAlone(args, readReading(args, forGroup), at),
     timeoutOf: (args: readonly Buffer[]) => readReading(args, forGroup).blockMs,
+    whileWaiting: (args: readonly Buffer[]) => withCount(args, readReading(args, forGroup)),
     nothing: nullArray,
   };
   // Each group gets every entry.
@@ -193,6 +194,14 @@ const endOf: EndOfWait = async (_, call, args) => {
   }
   return new RedisError('NOGROUP the consumer group this client was blocked on no longer exists');
 };
+
+/** A client that has waited gets so many entries of a stream at most, unless it says, as in Redis. */
+const countOfWaiter = [Buffer.from('COUNT'), Buffer.from('1000')];
+
+function withCount(args: readonly Buffer[], { countMax, keys }: Reading): readonly Buffer[] {
+  if (Number.isFinite(countMax)) return args;
+  return args.toSpliced(args.length - 2 * keys.length - 1, 0, ...countOfWaiter);
+}
 
 /** `... STREAMS key [key ...] id [id ...]` for one of the streams. */
 function streamAlone(
