@@ -33,12 +33,12 @@ import type { Element, Order } from '../collections/ordering.ts';
 import type { Ranked } from '../collections/ranked.ts';
 import { valuesUnder, valueUnder } from '../records/element-values.ts';
 import { collectionValue, fillActor } from '../records/fills.ts';
-import { type Place, placeOfCrate, placeOfElement } from '../records/place.ts';
+import { type Place, placeOfCrate, placeOfElement, placeOfStorageKey } from '../records/place.ts';
 import { type Collection, orders } from '../replica/collections/collection.ts';
 import { afterChange, type Watermark } from '../replica/collections/watermark.ts';
 import type { Draft } from '../replica/draft.ts';
 import type { Random } from '../runtime/ports.ts';
-import { type ElementKind, elementKinds } from '../storage/element-keys.ts';
+import { crateKey, type ElementKind, elementKinds } from '../storage/element-keys.ts';
 import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
 import { besideFills } from './uncrated.ts';
 import type { Taken } from './unit.ts';
@@ -46,6 +46,8 @@ import type { Taken } from './unit.ts';
 /** The unit of work around it (unit-view.ts). */
 export interface UnitChanges {
   openElement(place: Place): Draft;
+  /** The same, but a run that lacks anything ends here. */
+  needElement(place: Place): Draft;
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
@@ -249,9 +251,16 @@ export class KeyElements {
   fill(fill: Dot, elements: Elements): boolean {
     const collection = this.#collection();
     if (covered(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
+    if (this.#changes.ringOwners() === undefined && !this.#hasCratesOf(fill)) return false;
     this.#begin(0, [fill]);
     collection.fill(elementKinds[this.kind], elements, fill);
     return true;
+  }
+
+  /** A node that is alone soon forgets a dead key, and with it that the key covered them. */
+  #hasCratesOf(fill: Dot): boolean {
+    const first = placeOfStorageKey(crateKey(this.#head.place.storageKey, fill, 0));
+    return this.#changes.needElement(first).record.siblings.length > 0;
   }
 
   /** Where many elements may be put together, for `fill`. */

@@ -325,6 +325,12 @@ export class UnitView implements Coordinator, UnitChanges {
     return draft;
   }
 
+  needElement(place: Place): Draft {
+    const draft = this.openElement(place);
+    if (this.missing.length > 0) throw notHere;
+    return draft;
+  }
+
   #openedElement(place: Place): Draft | undefined {
     const drafts = this.#elements;
     if (drafts.length > fewKeys) {
