@@ -4,10 +4,11 @@
  *
  *   the key has               its elements    it becomes
  *   a collection              are all gone    the string that lies beside it, or else deleted
+ *   two collections           of one are gone the other one
  *   nothing, by a delete      are there       a collection
  *   a string                  are there       a collection, with the string beside it
  */
-import { plainSibling, put, type Record, siblingKind } from '../causal/record.ts';
+import { plainSibling, put, type Record, type Sibling, siblingKind } from '../causal/record.ts';
 import { compareVersions, join, nothingSeen } from '../causal/version-vector.ts';
 import { holdsCollection, visible, withoutCollections } from '../causal/visible.ts';
 import { collectionValue } from '../records/fills.ts';
@@ -21,7 +22,7 @@ export type Remedy = Record | 'delete' | ElementKind | undefined;
 export function remedyFor(draft: Draft): Remedy {
   const { shown, record, nowMs } = draft;
   if (holdsCollection(record)) {
-    if (draft.collection.size > 0) return undefined;
+    if (draft.collection.size > 0) return withoutEmptied(draft);
     const others = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
     if (visible(others, nowMs) !== undefined) return others;
     // A stream may be empty, unless the other side has ended it.
@@ -34,6 +35,15 @@ export function remedyFor(draft: Draft): Remedy {
   if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
   const life = plainSibling(draft.issue(record.vv), collectionValue(kind, []));
   return put(record, nothingSeen, { ...life, kind: siblingKind.collection });
+}
+
+/** Two sides have made collections of different types, and the one that shows has no elements. */
+function withoutEmptied({ collection, collectionShown, record }: Draft): Record | undefined {
+  if (collectionShown === 0 || collection.of(collectionShown).size > 0) return undefined;
+  const isEmptied = ({ kind, bytes }: Sibling): boolean =>
+    kind === siblingKind.collection && bytes[0] === collectionShown;
+  const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };
+  return holdsCollection(others) ? others : undefined;
 }
 
 /**

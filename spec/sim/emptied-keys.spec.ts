@@ -85,6 +85,21 @@ describe('the removal of the last element that an owner knows', () => {
     await expectLeft(names);
   });
 
+  it('shows the crates of another type that the other side of a split has made', async () => {
+    await ring.run(1, 'SADD', 'source', ...namesOf(1001));
+    await restartAll();
+    const mend = ring.split();
+    await ring.time.advance(3000);
+    expect(await ring.run(1, 'COPY', 'source', key)).to.equal(1);
+    await ring.time.advance(20_000);
+    expect(await ring.run(0, 'HSET', key, 'field', 1)).to.equal(1);
+    mend();
+    await ring.time.advance(healedMs);
+    await restartAll();
+    expect(await ring.run(1, 'HDEL', key, 'field')).to.equal(1);
+    await expectLeft(namesOf(1001));
+  });
+
   it('soon ends a key with crates that an earlier process has made', async () => {
     await ring.run(1, 'SADD', `{${key}}source`, ...namesOf(1001));
     await ring.run(1, 'COPY', `{${key}}source`, key);

@@ -131,7 +131,7 @@ export class ElementWatch {
   #isHollow(head: Place): boolean {
     const row = this.#shownRow(head);
     if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
-    return this.collections.find(head, row)?.size === 0;
+    return this.collections.find(head, row)?.of(collectionIn(row)).size === 0;
   }
 
   /** Notes a key with crates, some of which may never come to count. */
