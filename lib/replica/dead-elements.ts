@@ -117,16 +117,20 @@ export class DeadElements {
     }
   }
 
-  /** Removes crates that were written ahead so long ago that they will never count. */
+  /**
+   * Removes crates that were written ahead so long ago that they will never count. All owners do it
+   * at the full hour: else anti-entropy would bring back to one what another still has.
+   */
   async #removeLeft(): Promise<void> {
-    const { clock } = this.#system;
-    if (clock.monotonicMs() < this.#leftAtMs + leftMs) return;
-    this.#leftAtMs = clock.monotonicMs();
+    const nowMs = this.#system.clock.wallMs();
+    const hourAtMs = nowMs - (nowMs % leftMs);
+    if (hourAtMs === this.#leftAtMs) return;
+    this.#leftAtMs = hourAtMs;
     for (const head of this.#replica.elements.takeAhead()) await this.#removeLeftOf(head);
   }
 
   async #removeLeftOf(head: Place): Promise<void> {
-    const untilMs = this.#system.clock.wallMs() - leftMs;
+    const untilMs = this.#leftAtMs - leftMs;
     const range = { ...crateRange(head.storageKey), keysOnly: true };
     for await (const { rows } of pagesOf(this.#store, range, pageRows)) {
       const places = rows.map(({ key }) => placeOfStorageKey(key));

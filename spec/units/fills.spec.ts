@@ -144,6 +144,15 @@ describe('a collection that was stored in crates', () => {
     expect(await again()).to.equal(false);
   });
 
+  it('is not put in force once its crates have gone with a key that is forgotten', async () => {
+    const use = await carts.prepare(many(10));
+    await carts.fill(many(20));
+    await carts.delete();
+    await carts.removeDead();
+    await carts.rig.run(carts.rig.replica.upkeep.remove(locator.locate(0, key)));
+    expect(await use()).to.equal(false);
+  });
+
   it('leaves nothing behind: not when it is deleted, nor when it never came in force', async () => {
     await carts.fill(many(9000));
     await carts.delete();
@@ -154,7 +163,7 @@ describe('a collection that was stored in crates', () => {
     await carts.rig.time.advance(hourMs / 2);
     await carts.removeDead();
     expect(carts.rig.store.records).to.be.above(1);
-    await carts.rig.time.advance(hourMs);
+    await carts.rig.time.advance(2 * hourMs);
     await carts.removeDead();
     expect(carts.rig.store.records).to.equal(1);
   });
