@@ -69,7 +69,7 @@ export class FunctionCache {
     return isFresh && isEnough ? this.#libraries : undefined;
   }
 
-  /** Runs what looks at the libraries and then stores some, after what this node has begun before. */
+  /** Runs what looks at the libraries and then stores some, behind this node's earlier changes. */
   inTurn<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#lastChange.then(change);
     this.#lastChange = done.then(nothing, nothing);

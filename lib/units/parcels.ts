@@ -283,7 +283,7 @@ export class Parcels {
   }
 }
 
-/** Answers how many were not there. A key that is made anew for them gets the expiry that it had. */
+/** Answers how many were not there. A key that is made anew for them gets its former expiry. */
 function putBack(unit: Unit, taken: readonly Taken[]): number {
   let count = 0;
   for (const { place, kind, elements, expireAtMs = 0 } of taken) {

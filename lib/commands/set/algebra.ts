@@ -1,10 +1,10 @@
 /** What several sets have together: intersections, unions and differences, answered or stored. */
 import { RedisError } from '../../base/errors.ts';
-import { Elements } from '../../collections/elements.ts';
 import type { Element } from '../../collections/ordering.ts';
 import { type Reply, SetReply } from '../../protocol/reply.ts';
 import { argument, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { difference } from '../difference.ts';
 import { bulksOfNames, elementsToRead, storeElements, together } from '../elements.ts';
 import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
 import { everyArgument } from '../key-positions.ts';
@@ -26,23 +26,6 @@ function union(sets: readonly Members[]): Iterable<Element> {
   const members = new Map<string, Element>();
   for (const set of sets) for (const member of set) members.set(member.name, member);
   return members.values();
-}
-
-const smallerBy = 4;
-
-/** The members of the first set that are in no other. */
-export function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
-  if (first === undefined) return;
-  // Much smaller ones are asked as one: many of them must not cost the size of the first each.
-  const larger = others.filter(({ size }) => size * smallerBy >= first.size);
-  const ofSmaller = new Elements();
-  for (const set of others) {
-    if (set.size * smallerBy < first.size) for (const { name } of set) ofSmaller.set(name, '');
-  }
-  for (const member of first) {
-    const { name } = member;
-    if (!ofSmaller.has(name) && !larger.some((set) => set.has(name))) yield member;
-  }
 }
 
 function setsOf(call: Call, keys: readonly Buffer[]): readonly Members[] {

@@ -11,11 +11,11 @@ import { isCollection } from '../access.ts';
 import { argument, clampedInteger, double, integerWithin, Options } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { countedKeys } from '../command-index.ts';
+import { difference as differenceOfSets } from '../difference.ts';
 import { elementsToRead, storeElements, together } from '../elements.ts';
 import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { mapPaced, sortedPaced } from '../pacing.ts';
-import { difference as differenceOfSets } from '../set/algebra.ts';
 import { type Member, membersReply } from './replies.ts';
 
 interface Source {

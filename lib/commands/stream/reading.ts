@@ -195,7 +195,7 @@ const endOf: EndOfWait = async (_, call, args) => {
   return new RedisError('NOGROUP the consumer group this client was blocked on no longer exists');
 };
 
-/** A client that has waited gets so many entries of a stream at most, unless it says, as in Redis. */
+/** As in Redis, a client that has waited and named no count gets so many entries at most. */
 const countOfWaiter = [Buffer.from('COUNT'), Buffer.from('1000')];
 
 function withCount(args: readonly Buffer[], { countMax, keys }: Reading): readonly Buffer[] {
