@@ -8,7 +8,10 @@ import { type RingNode, type RingProcess, until } from '../support/ring-process.
 import type { Lab } from './lab.ts';
 import { type Report, sleep, type Trial, times } from './trial.ts';
 
-const sizes = { large: 1_000_000, small: 1000 } as const;
+/** One hash tag: the same node decides on both, so a request takes the same way. */
+const large = '{board}large';
+const small = '{board}small';
+const sizes = { [large]: 1_000_000, [small]: 1000 } as const;
 type Board = keyof typeof sizes;
 
 const addsTogether = 1000;
@@ -54,7 +57,7 @@ async function compareCosts(report: Report, { client }: RingNode): Promise<void>
     const cost = (board: Board): Promise<number> =>
       msOf(() => times(callsEach, 1, async () => void (await call(client, board))));
     const shares: number[] = [];
-    while (shares.length < rounds) shares.push((await cost('large')) / (await cost('small')));
+    while (shares.length < rounds) shares.push((await cost(large)) / (await cost(small)));
     const share = median(shares);
     const rule = `${name} costs at most ${costShareMax} times as much in the large one`;
     report.check(share <= costShareMax, rule, share.toFixed(2));
@@ -63,7 +66,7 @@ async function compareCosts(report: Report, { client }: RingNode): Promise<void>
 
 /** The score and the rank of one member, which no restart may change. */
 async function standingAt({ client }: RingNode): Promise<string> {
-  return `${await client.zscore('large', 'player:7')} ${await client.zrank('large', 'player:7')}`;
+  return `${await client.zscore(large, 'player:7')} ${await client.zrank(large, 'player:7')}`;
 }
 
 async function restart(report: Report, ring: RingProcess): Promise<void> {
@@ -72,8 +75,8 @@ async function restart(report: Report, ring: RingProcess): Promise<void> {
     const before = await standingAt(node);
     await node.kill(signal);
     const startMs = await msOf(() => ring.restart(0));
-    const scoreMs = await msOf(() => node.client.zscore('large', member('large')));
-    const readyMs = startMs + scoreMs + (await msOf(() => node.client.zrank('large', 'player:7')));
+    const scoreMs = await msOf(() => node.client.zscore(large, member(large)));
+    const readyMs = startMs + scoreMs + (await msOf(() => node.client.zrank(large, 'player:7')));
     report.note(`serves ${startMs.toFixed(0)} ms after a start that follows ${signal}`);
     report.check(scoreMs <= scoreMsMax, 'a score comes at once', `${scoreMs.toFixed(0)} ms`);
     const rule = `a rank comes within ${readyMsMax / 1000} s of the start`;
@@ -84,7 +87,7 @@ async function restart(report: Report, ring: RingProcess): Promise<void> {
 
 async function killFirstOwner(report: Report, ring: RingProcess): Promise<void> {
   await sleep(readAheadMs);
-  const [name] = await ring.node(0).ownersOf('large');
+  const [name] = await ring.node(0).ownersOf(large);
   const first = ring.nodes.find((node) => node.name === name) as RingNode;
   const other = ring.nodes.find((node) => node !== first) as RingNode;
   const before = await standingAt(other);
@@ -102,13 +105,13 @@ const settings = [
 
 export const leaderboardTrials: readonly Trial[] = settings.map(({ nodes, summary, trouble }) => ({
   name: `leaderboard-${nodes}`,
-  summary: `a sorted set of ${sizes.large} members; ${summary}`,
+  summary: `a sorted set of ${sizes[large]} members; ${summary}`,
 
   async run(report: Report, lab: Lab) {
     const ring = await lab.start({ nodes });
     const node = ring.node(0);
-    await fill(node, 'large');
-    await fill(node, 'small');
+    await fill(node, large);
+    await fill(node, small);
     await compareCosts(report, node);
     await trouble(report, ring);
   },
