@@ -189,6 +189,7 @@ class LoadedLibrary implements FunctionLibrary {
       return found;
     } finally {
       registered = undefined;
+      wanted = undefined;
     }
   }
 }

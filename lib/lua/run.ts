@@ -8,7 +8,6 @@ import { caught, type LuaError } from './values/failure.ts';
 import { textFrom } from './values/latin1.ts';
 import { machine } from './values/machine.ts';
 import { isText, textOf } from './values/numbers.ts';
-import { index } from './values/operators.ts';
 import { Table } from './values/table.ts';
 import { first, type Results, type Value } from './values/value.ts';
 
@@ -44,7 +43,7 @@ export function evaluate(
 /** An uncaught error as clients see it, without its place. */
 export function messageOf({ value }: LuaError): string {
   if (!(value instanceof Table)) return `ERR ${isText(value) ? textOf(value) : shown(value)}`;
-  const message = index(value, 'err');
+  const message = value.field('err');
   return isText(message) ? textOf(message) : 'ERR unknown error';
 }
 

@@ -24,6 +24,7 @@ const libraries = [
   `${first}local names = {'e', 'f'} redis.register_function(names[2], function() return cjson.encode(names) end)`,
   `${register}{function_name = 'f', ${callback}, flags = {'NO-WRITES'}}`,
   `${register}('e', function() return 0 end) redis.register_function{FUNCTION_NAME = 'f', ${callback}}`,
+  `${first}local log = redis.log redis.register_function('f', function() return {pcall(log)} end)`,
   `${register}()`,
   `${register}('f')`,
   `${register}(1, 2, 3)`,

@@ -161,6 +161,12 @@ describe('the limits of scripts', () => {
     });
   }
 
+  it('answers an error to a script that throws a table which cannot be looked into', () => {
+    for (const table of ['_G', "setmetatable({}, {__index = function() error('no') end})"]) {
+      expect(errorOf(`error(${table})`), table).to.match(/^ERR unknown error/);
+    }
+  });
+
   it('shows the same addresses in each run, whatever was shown before', () => {
     runHere('return tostring(math)');
     expect(runHere('return tostring({}) == tostring(math) and 1 or 0')).to.equal(0);

@@ -140,6 +140,8 @@ class Run implements ScriptRun {
     const { ports, session } = this.#call;
     unitOf(this.#call).goesOn(Number.POSITIVE_INFINITY);
     this.#lookAtMs = session.turnAtMs + lookEveryMs;
+    const isVoid = unitOf(this.#call).isVoid;
+    if (isVoid && session.turnAtMs > this.#startedAtMs + timeInRingMaxMs) throw notHere;
     this.#endAfter(thresholdMs(ports));
   }
 

@@ -76,15 +76,21 @@ const xpcall: LuaFunction = (...args) => {
   }
 };
 
-function handled(handler: Value, value: Value): Value {
+/** A handler that fails gets its own error, so often. */
+const handlingsMax = 200;
+
+function handled(handler: Value, thrown: Value): Value {
   const { depth } = machine;
-  try {
-    return first(invoke(handler, value));
-  } catch (error) {
-    caught(error);
-    machine.depth = depth;
-    return 'error in error handling';
+  let value = thrown;
+  for (let count = 0; count < handlingsMax; count += 1) {
+    try {
+      return first(invoke(handler, value));
+    } catch (error) {
+      ({ value } = caught(error));
+      machine.depth = depth;
+    }
   }
+  return 'error in error handling';
 }
 
 const error: LuaFunction = (value, level) => {

@@ -6,6 +6,7 @@ import { first, isList, type LuaFunction, type Results, type Value } from './val
 
 /** Words of stack that a call takes beside those of the function itself. */
 const wordsPerCall = 60;
+const wordsPerCallable = 20;
 const stepsPerCall = 5;
 
 /** The methods of strings: `('x'):rep(3)`. */
@@ -67,7 +68,7 @@ export function callable(callee: Value): LuaFunction {
   if (typeof method === 'function') {
     const { pausing } = method;
     const call: LuaFunction = (...args) => {
-      const words = wordsPerCall + 2 * args.length;
+      const words = wordsPerCallable + 2 * args.length;
       enter(words);
       const results = method(callee, ...args);
       leave(words);

@@ -55,6 +55,8 @@ return xpcall(error)
 
 return {xpcall(function() error('a') end, function() error('b') end)}
 
+return {xpcall(function() error('a', 0) end, function(e) if e == 'a' then error('b', 0) end return e end)}
+
 return select('#all', 1, 2)
 
 return {pcall(function() local x = nil return x.y end)}
