@@ -3,6 +3,7 @@ import { Elements } from '../collections/elements.ts';
 import type { Element } from '../collections/ordering.ts';
 import type { Members } from './key-by-key.ts';
 
+/** From this ratio of sizes on it is quicker to list a set than to ask it for each member. */
 const smallerBy = 4;
 
 /** The members of the first set that are in no other. */

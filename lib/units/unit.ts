@@ -60,7 +60,10 @@ export interface Unit {
    * in the run before. The unit keeps the words.
    */
   asksFor(request: readonly Buffer[]): void;
-  /** To be called with each step of a long loop: the other members hear that this node is there. */
+  /**
+   * To be called with each step of a long loop: the other members hear that this node is there.
+   * `steps`: how many this one stands for.
+   */
   goesOn(steps?: number): void;
   /** The run is void, and goes on only to learn which keys it needs. */
   readonly isVoid: boolean;
@@ -76,7 +79,7 @@ export interface Unit {
   attempt<T>(run: () => T): T;
   /**
    * What it writes is of no use behind later writes to its keys. So it ends with `-UNCERTAIN` if
-   * another node may have decided on them before the owners had it.
+   * this node has stood still before the owners had it: another one may have decided meanwhile.
    */
   mustComeFirst(): void;
   /** Called when the unit is committed. */

@@ -144,11 +144,11 @@ describe('WATCH of a collection that has had an earlier life', () => {
 describe('a script that removes the first field of a hash, and then needs another key', () => {
   it('removes the same one in the run that counts', async () => {
     const ring = await new SimRing(76, { nodes: 3 }).found();
-    await ring.run(0, 'HSET', 'todo', 'z', 1, 'a', 1, 'm', 1);
+    await ring.run(0, 'HSET', 'tasks', 'z', 1, 'a', 1, 'm', 1);
     const source = `local first = redis.call('HKEYS', KEYS[1])[1]
       redis.call('HDEL', KEYS[1], first)
       redis.call('HSET', 'job:' .. first, 'state', 'taken')
       return first`;
-    expect(await ring.run(0, 'EVAL', source, 1, 'todo')).to.equal('z');
+    expect(await ring.run(0, 'EVAL', source, 1, 'tasks')).to.equal('z');
   });
 });

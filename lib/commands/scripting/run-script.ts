@@ -138,10 +138,11 @@ class Run implements ScriptRun {
    */
   #afterLongCommands(): void {
     const { ports, session } = this.#call;
-    unitOf(this.#call).goesOn(Number.POSITIVE_INFINITY);
+    const unit = unitOf(this.#call);
+    unit.goesOn(Number.POSITIVE_INFINITY);
     this.#lookAtMs = session.turnAtMs + lookEveryMs;
-    const isVoid = unitOf(this.#call).isVoid;
-    if (isVoid && session.turnAtMs > this.#startedAtMs + timeInRingMaxMs) throw notHere;
+    // A void run only learns which keys it needs, and must not take the whole time as well.
+    if (unit.isVoid && session.turnAtMs > this.#startedAtMs + timeInRingMaxMs) throw notHere;
     this.#endAfter(thresholdMs(ports));
   }
 

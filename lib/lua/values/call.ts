@@ -6,6 +6,7 @@ import { first, isList, type LuaFunction, type Results, type Value } from './val
 
 /** Words of stack that a call takes beside those of the function itself. */
 const wordsPerCall = 60;
+/** Those of the function that stands for a table with `__call`. */
 const wordsPerCallable = 20;
 const stepsPerCall = 5;
 
