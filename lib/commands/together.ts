@@ -19,7 +19,8 @@ import type { CommandEntry } from './command-index.ts';
 import { delegate } from './delegated.ts';
 import { errorReply } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
-import type { Session } from './session.ts';
+import { ignoredBy } from './overwrites.ts';
+import type { QueuedCommand, Session } from './session.ts';
 
 /**
  * The call of a command inside a unit of work. Written out, because a spread makes an object of
@@ -154,7 +155,9 @@ export function asUnit(
     }
     let kept = args;
     const { r, w } = session;
-    const needs = { keys: keys.map((key) => ({ db, key })), r, w, looksUp, recipient: session };
+    const ignores = targetOf && ignoredBy(db, () => asQueue(call, kept));
+    const named = keys.map((key) => ({ db, key }));
+    const needs = { keys: named, r, w, looksUp, ignores, recipient: session };
     const answer = ports.units.run(
       needs,
       (unit) => withFork(session, unit, () => unit.once(() => handler(within(call, unit), kept))),
@@ -165,6 +168,12 @@ export function asUnit(
     return answer;
   };
   return (call, args) => run(call, args, timesAnew);
+}
+
+function asQueue({ ownNames }: Call, args: readonly Buffer[]): readonly QueuedCommand[] {
+  const entry = ownNames.find(args);
+  assert(entry !== undefined, 'a handler gets a request by the own name of its command');
+  return [{ entry, args }];
 }
 
 /** As `asUnit`, for a command that makes no sense key by key. */

@@ -32,7 +32,8 @@ const readsMax = 500;
 
 /** How the keys of a unit are read. */
 export interface Terms {
-  readonly r: number | undefined;
+  /** How many answers are enough for a key. */
+  readonly rOf: (place: Place) => number;
   readonly looksUp: LookUp | undefined;
   readonly loan: Loan;
   readonly life: Life;
@@ -100,13 +101,12 @@ export class QuorumDrafts {
   /** What a quorum holds of these keys, by their ids. */
   async #read(
     places: readonly Place[],
-    { r, loan, life }: Terms,
+    { rOf, loan, life }: Terms,
   ): Promise<ReadonlyMap<string, Record>> {
-    const { settings } = this.#parts;
     const known = new Map<string, Record>();
     const readOne = (place: Place): Later<unknown> => {
       if (place.isElement) return undefined;
-      const enough = r ?? settings().quorum(place.db).r;
+      const enough = rOf(place);
       const read = (most: number): Promise<Record> =>
         this.#known(place, { most, enough }, loan.lenderOf(place));
       const record = readToDecide(this.#parts, place, enough, read);

@@ -13,7 +13,7 @@ import { newestOfRing } from '../coordinator/ring-flush.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
-import { type LookUp, lookUpOfAll } from '../replica/look-up.ts';
+import { lookUpOfAll } from '../replica/look-up.ts';
 import type { WaitReason } from '../runtime/long-waits.ts';
 import { pause } from '../runtime/ports.ts';
 import type { Owners } from './emptied-keys.ts';
@@ -60,8 +60,7 @@ interface Waiting extends Turn {
   readonly places: readonly Place[];
   /** The keys by which this node was chosen. */
   readonly known: readonly Place[];
-  readonly r: number | undefined;
-  readonly looksUp: LookUp | undefined;
+  readonly needs: UnitNeeds;
   readonly life: Life;
   run(basis: Basis): void;
 }
@@ -150,7 +149,7 @@ export class RingUnits implements Units {
   }
 
   #begin<T>(
-    { r, w, looksUp }: UnitNeeds,
+    needs: UnitNeeds,
     places: readonly Place[],
     life: Life,
     { advance, awaits, renew }: Deadline,
@@ -196,8 +195,7 @@ export class RingUnits implements Units {
           places: needed,
           known: places,
           sinceMs: system.clock.monotonicMs(),
-          r,
-          looksUp,
+          needs,
           life,
           run,
           fail,
@@ -212,7 +210,7 @@ export class RingUnits implements Units {
         const changes = outcome.changed.length + outcome.flushes.size;
         if (isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
         renew(outcome.changed.length);
-        const terms = { loan: loan?.id ?? 0, w, life };
+        const terms = { loan: loan?.id ?? 0, w: needs.w, life };
         return decisions.watch(underWay.watch(this.#commits.commit(outcome, terms)));
       },
     };
@@ -243,9 +241,6 @@ export class RingUnits implements Units {
     const { clock } = system;
     const life = lifeOfAll(waiting);
     const places = placesOf(waiting);
-    const r = waiting.every((one) => one.r === undefined)
-      ? undefined
-      : waiting.reduce((most, one) => Math.max(most, one.r ?? 0), 1);
     const beganMs = clock.monotonicMs();
     const { loan, giveBack } = await this.#take(places, life);
     has(places.map(({ slot }) => slot));
@@ -253,7 +248,8 @@ export class RingUnits implements Units {
     try {
       // Only from the loan on does this node keep the rows of keys that get other owners.
       if (!this.#owns(places)) return waiting;
-      const terms = { r, looksUp: lookUpOfAll(waiting, (one) => one.looksUp), loan, life };
+      const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
+      const terms = { rOf: (place: Place) => this.#rOf(place, waiting), looksUp, loan, life };
       const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
         const voids = new VoidRuns(open, known);
         const nowMs = clock.monotonicMs();
@@ -268,6 +264,15 @@ export class RingUnits implements Units {
     } finally {
       giveBack();
     }
+  }
+
+  /** The most that one of these units asks for; less if they only overwrite the key. */
+  #rOf(place: Place, waiting: readonly Waiting[]): number {
+    const { ring, settings } = this.#parts;
+    const usual = settings().quorum(place.db).r;
+    const r = waiting.reduce((most, { needs }) => Math.max(most, needs.r ?? usual), 1);
+    const up = ring.countUp(ring.ownersOf(place.slot));
+    return up < r && waiting.every(({ needs }) => needs.ignores?.(place)) ? up : r;
   }
 
   /** Runs the first of these units, at least one; answers how many. */

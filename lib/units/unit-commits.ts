@@ -10,7 +10,7 @@ import { decodeRecord, encodeRecord } from '../causal/record-codec.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import { RingWaits } from '../coordinator/common/ring-waits.ts';
-import { uncertain } from '../coordinator/common/unanswered.ts';
+import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
 import type { WriteParts } from '../coordinator/writes/quorum-write.ts';
 import { Replication } from '../coordinator/writes/replication.ts';
@@ -21,7 +21,7 @@ import type { Waiter } from '../storage/write-batch.ts';
 import type { Parcels } from './parcels.ts';
 import type { Parcel, Recipient } from './unit.ts';
 import { late } from './unit-deadline.ts';
-import { refuseUnlessReachable, UnitDelivery } from './unit-delivery.ts';
+import { othersMayStandIn, UnitDelivery } from './unit-delivery.ts';
 import type { Outcome } from './unit-run.ts';
 
 /** One unit until its client is answered. */
@@ -95,7 +95,7 @@ export class UnitCommits {
       .filter(({ showsUnheld }) => showsUnheld)
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
-    if (first !== undefined) this.#refuseUnlessPossible(first, terms);
+    if (first !== undefined) this.#refuseUnlessPossible(first, changed, terms);
     const write = () => ({
       flushed: this.#flush(flushes, terms.life),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
@@ -126,11 +126,19 @@ export class UnitCommits {
   }
 
   /** Call it while nothing has happened yet. */
-  #refuseUnlessPossible({ place }: Draft, { w }: CommitTerms): void {
-    const owners = this.#parts.ring.ownersOf(place.slot);
+  #refuseUnlessPossible({ place }: Draft, changed: Outcome['changed'], { w }: CommitTerms): void {
+    const { ring, counts } = this.#parts;
+    const owners = ring.ownersOf(place.slot);
     const wanted = this.#wantedFor(place, w);
-    refuseUnlessReachable(this.#parts, owners, Math.min(wanted, owners.length));
-    if (!this.#isAtRest(owners) && this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
+    const needed = Math.min(wanted, owners.length);
+    const reachable = ring.countTaking(owners);
+    if (reachable >= needed && this.#isAtRest(owners)) return;
+    const places = changed.map((draft) => draft.place);
+    if (reachable < needed && !othersMayStandIn(this.#parts, places)) {
+      counts.writeFailures += 1;
+      throw tooFew(needed, reachable);
+    }
+    if (this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
   }
 
   #wantedFor({ db }: Place, w: number | undefined): number {

@@ -6,8 +6,9 @@
  * Units that are decided in one turn share a delivery, and a record that several of them have
  * written travels once.
  *
- * If the owners change meanwhile, a `Replication` for each record takes over, and knows which of
- * them have it already.
+ * A `Replication` for each record takes over, and knows which owners have it already, if the owners
+ * change meanwhile, or if too few are there and other nodes can stand in (sloppy quorum). Those get
+ * their hints only once this node holds the whole unit.
  */
 import type { RedisError } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
@@ -16,12 +17,13 @@ import { decodeRecord, encodeRecord } from '../causal/record-codec.ts';
 import { atDeadline, timeoutFor } from '../coordinator/common/deadlines.ts';
 import { isStale } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
-import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
+import { uncertain } from '../coordinator/common/unanswered.ts';
 import {
   behindDecision,
   Replication,
   type ReplicationParts,
 } from '../coordinator/writes/replication.ts';
+import type { Place } from '../records/place.ts';
 import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
 import { commitWith, type NumberedTaken } from './parcel-messages.ts';
@@ -177,8 +179,11 @@ export class UnitDelivery implements Waiter {
   }
 
   #judge(): void {
-    if (this.#apart !== undefined) return;
-    if (this.#open + this.#holders.length < this.#needed()) this.#fail();
+    if (this.#apart !== undefined || !this.outcome.pending) return;
+    if (this.#open + this.#holders.length >= this.#needed()) return;
+    const places = [...this.#records.values()].map(({ head }) => head.place);
+    if (this.#hasOwnFailed || !othersMayStandIn(this.#parts, places)) this.#fail();
+    else if (this.#open === 0) this.#goApart();
   }
 
   #goApart(): void {
@@ -233,14 +238,11 @@ function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
   return { head, record: encodeRecord(merge(decodeRecord(earlier.record), decodeRecord(record))) };
 }
 
-/** Refuses a unit that W nodes cannot hold, before anything is sent. */
-export function refuseUnlessReachable(
-  { ring, counts }: Pick<Parts, 'counts' | 'ring'>,
-  owners: readonly number[],
-  w: number,
-): void {
-  const reachable = ring.countTaking(owners);
-  if (reachable >= w) return;
-  counts.writeFailures += 1;
-  throw tooFew(w, reachable);
+/** Whether hints for these records count toward W. Those of elements do not: no read finds them. */
+export function othersMayStandIn(
+  { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
+  places: readonly Place[],
+): boolean {
+  const hasFallbacks = ({ slot }: Place): boolean => ring.fallbacksOf(slot).length > 0;
+  return !settings().strict && places.every((place) => !place.isElement && hasFallbacks(place));
 }

@@ -64,3 +64,59 @@ describe('a unit of work whose keys get other owners while it waits for them', (
     }
   });
 });
+
+describe('a unit of work on strings while two of their three owners are down', () => {
+  let ring: SimRing;
+  let left: number;
+  let gone: readonly number[];
+  const exec = async (...lines: readonly string[]): Promise<unknown> => {
+    const connection = ring.connect(left);
+    const watches = lines.filter((line) => line.startsWith('WATCH'));
+    const all = [...watches, 'MULTI', ...lines.slice(watches.length), 'EXEC'];
+    const replies = all.map((line) => connection.send(...line.split(' ')));
+    return (await ring.time.run(Promise.all(replies))).at(-1);
+  };
+
+  beforeEach(async () => {
+    ring = await new SimRing(85, { nodes: 5 }).found();
+    const names = (await ring.run(0, 'DYN.RING', 'OWNERS', '{k}')) as string[];
+    [left = 0, ...gone] = names.map((name) => Number(name.slice(1)) - 1);
+    await ring.run(0, 'MSET', '{k}cold', 1, '{k}old', 1);
+    await ring.run(0, 'HSET', '{k}hash', 'field', 1);
+    for (const index of gone) ring.crash(index, 'process');
+    await ring.time.advance(3000);
+  });
+
+  it('overwrites keys and decides on those that a hint knows, as single commands do', async () => {
+    expect(await exec('SET {k}a 1', 'EXPIRE {k}a 900', 'SET {k}old 2')).to.eql(['+OK', 1, '+OK']);
+    expect(await exec('WATCH {k}a', 'INCR {k}a', 'MSET {k}b 7')).to.eql([2, '+OK']);
+    expect(await ring.run(left, 'COPY', '{k}a', '{k}c', 'REPLACE')).to.equal(1);
+    expect(await ring.run(left, 'RENAME', '{k}b', '{k}d')).to.equal('+OK');
+    expect(await ring.run(left, 'EVAL', "return redis.call('INCR', KEYS[1])", 1, '{k}c')).to.eql(3);
+  });
+
+  it('is kept by the nodes that stand in, if the last owner never comes back', async () => {
+    expect(await exec('SET {k}a 1', 'SET {k}old 2')).to.eql(['+OK', '+OK']);
+    ring.crash(left, 'power');
+    await ring.time.run(Promise.all(gone.map((index) => ring.start(index))));
+    await ring.time.advance(30_000);
+    expect(await ring.run(gone[0] ?? 0, 'MGET', '{k}a', '{k}old')).to.eql(['1', '2']);
+  });
+
+  it('is refused as a whole if it reads what one owner alone knows, or a collection', async () => {
+    const needingOwners = [
+      ['INCR {k}cold'],
+      ['GET {k}cold', 'SET {k}cold 2'],
+      ['SET {k}cold 2 NX'],
+      ['SET {k}cold 2', 'MOVE {k}cold 1'],
+      ['COPY {k}a {k}cold'],
+      ['HSET {k}hash field 2'],
+      ['SET {k}new 1', 'DEL {k}new', 'SADD {k}new member'],
+    ];
+    await ring.run(left, 'SET', '{k}a', 'before');
+    for (const lines of needingOwners) {
+      expect(await exec('SET {k}a after', ...lines), lines.join('; ')).to.match(/^-UNAVAILABLE/);
+      expect(await ring.run(left, 'GET', '{k}a')).to.equal('before');
+    }
+  });
+});

@@ -32,6 +32,7 @@ import { readEach } from '../fan-out.ts';
 import { refuseUnknownToMembers } from '../first-release.ts';
 import { KeysInFlight } from '../in-flight.ts';
 import { noteWrite } from '../key-notes.ts';
+import { ignoredBy } from '../overwrites.ts';
 import { denialFor, refusalInExec } from '../permissions.ts';
 import type { QueuedCommand, Session, Watched } from '../session.ts';
 import { beforeMessages } from '../subscribed.ts';
@@ -221,7 +222,8 @@ function execTogether(
   const keys = used.map((key) => ({ db, key }));
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
   const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
-  const needs = { keys: [...watched, ...keys], r, w, looksUp, recipient: session };
+  const ignores = ignoredBy(db, () => queue, watched);
+  const needs = { keys: [...watched, ...keys], r, w, looksUp, ignores, recipient: session };
   const run = (unit: Unit): Reply => {
     session.db = db;
     session.user = user;

@@ -1,0 +1,47 @@
+/**
+ * The keys that commands only overwrite. What those hold makes no difference, so a unit of work may
+ * write them while most of their owners are away, as a plain SET does (`UnitNeeds.ignores`).
+ */
+import { mapKey } from '../base/bytes.ts';
+import type { Place } from '../records/place.ts';
+import { isWord } from './arguments.ts';
+import type { QueuedCommand } from './session.ts';
+
+/** Whether a command replaces its second key, whatever that holds. */
+const replacesTarget = new Map<string, (args: readonly Buffer[]) => boolean>([
+  ['rename', () => true],
+  ['copy', (args) => args.slice(3).some((word) => isWord(word, 'replace'))],
+]);
+
+/** It may read keys that it does not name, or make later commands do so. */
+function readsOthers({ entry }: QueuedCommand): boolean {
+  return entry.isScript || ['select', 'sort', 'sort_ro'].includes(entry.fullName);
+}
+
+/** The keys that these commands read before they have overwritten them; undefined: any. */
+function keysReadBy(commands: readonly QueuedCommand[]): ReadonlySet<string> | undefined {
+  if (commands.some(readsOthers)) return undefined;
+  const read = new Set<string>();
+  const overwritten = new Set<string>();
+  for (const { entry, args } of commands) {
+    const keys = entry.keysOf(args).map(mapKey);
+    const into = entry.pathOf(args) === 'overwrite' ? overwritten : read;
+    const used = replacesTarget.get(entry.fullName)?.(args) === true ? keys.slice(0, 1) : keys;
+    for (const key of used) if (!overwritten.has(key)) into.add(key);
+  }
+  return read;
+}
+
+/** `commands` is called only once an owner is missing. */
+export function ignoredBy(
+  db: number,
+  commands: () => readonly QueuedCommand[],
+  watched: readonly { readonly key: Buffer }[] = [],
+): (place: Place) => boolean {
+  let found: { readonly read: ReadonlySet<string> | undefined } | undefined;
+  return ({ db: itsDb, key }) => {
+    found ??= { read: keysReadBy(commands()) };
+    const isWatched = watched.some((one) => one.key.equals(key));
+    return itsDb === db && found.read?.has(mapKey(key)) === false && !isWatched;
+  };
+}
