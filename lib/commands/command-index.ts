@@ -131,13 +131,15 @@ export class CommandEntry {
     if (session.caching !== undefined) this.noteReads(call, args);
     const { diagnostics } = call;
     // A script comes before its commands, an EXEC and a SELECT behind what they do.
-    const isScript = diagnostics.isMonitored && this.row.flags.includes('skip_monitor');
-    const isExec = diagnostics.isMonitored && this.row.name === 'exec';
+    // `runInside` shows those of a unit of work.
+    const isShown = diagnostics.isMonitored && call.unit === undefined;
+    const isScript = isShown && this.row.flags.includes('skip_monitor');
+    const isExec = isShown && this.row.name === 'exec';
     if (isScript) diagnostics.show(this, call, args);
     const reply = this.#begin(call, args);
     // Not before: INFO and CONFIG RESETSTAT are no part of what they tell and reset.
     if (!isRepeated) this.counters.calls += 1;
-    if (diagnostics.isMonitored && !isScript && !isExec) diagnostics.show(this, call, args);
+    if (isShown && !isScript && !isExec) diagnostics.show(this, call, args);
     const endedAtMs = clock.monotonicMs();
     this.counters.busyMs += endedAtMs - startedAtMs;
     if (session.turnAtMs !== 0) session.turnAtMs = endedAtMs;

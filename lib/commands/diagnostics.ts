@@ -96,13 +96,16 @@ export class Diagnostics {
    * are shown where they run.
    */
   show(entry: CommandEntry, { session, unit }: Call, args: readonly Buffer[]): void {
-    if (entry.row.flags.includes('admin') || unit?.isRepeating === true) return;
-    if (session.isElsewhere) return;
+    if (entry.row.flags.includes('admin') || session.isElsewhere) return;
     const seconds = (this.clock.wallMs() / 1000).toFixed(6);
     const words = withoutPasswords(entry, args).map(quoted).join(' ');
     const line = `${seconds} [${session.db} ${session.source}] ${words}`;
     const message = new Prepared(new SimpleString(line));
-    for (const client of this.#monitors) client.pushBehind(message);
+    const send = (): void => {
+      for (const client of this.#monitors) client.pushBehind(message);
+    };
+    if (unit === undefined) send();
+    else unit.unlessVoid(send);
   }
 
   /** A command has begun, and is answered now or later. `args` are borrowed. */

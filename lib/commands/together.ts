@@ -82,7 +82,12 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   const run = (): Reply => unit.once(() => entry.run(call, args));
   // A new run begins as the user of the first one, so AUTH and HELLO are repeated.
   const isOutside = isSeen && entry.notInScripts && !entry.withoutAuth;
+  // MONITOR shows the run that counts, also commands whose answers are from an earlier one.
+  const isShown = call.diagnostics.isMonitored && !call.session.isCountedElsewhere;
+  const comesFirst = isShown && entry.row.flags.includes('skip_monitor');
+  if (comesFirst) call.diagnostics.show(entry, call, args);
   const reply = isOutside ? unit.keep('reply', run) : run();
+  if (isShown && !comesFirst) call.diagnostics.show(entry, call, args);
   if (reply instanceof ErrorReply && entry.row.group !== 'scripting') unit.revert(mark);
   return reply;
 }

@@ -14,6 +14,10 @@ export const noRequest: Request = [];
 
 /** How often the answer to a step may prove to be that to another request. */
 const changesMax = 50;
+/** How many runs may lack a key for another request, and get no further than the one before. */
+const straysMax = 200;
+
+const unsteady = 'TRYAGAIN the script asks for something else each time that it is begun';
 
 export class Steps {
   /** Of the steps that were begun, by their numbers. */
@@ -25,6 +29,22 @@ export class Steps {
   #waits: PromiseLike<unknown>[] = [];
   /** How many the longest run has begun. */
   furthest = 0;
+  /** A run has asked for something else than the one before it. */
+  hasStrayed = false;
+  #strays = 0;
+  #lackedAt = -1;
+  #lackedFor = noRequest;
+
+  /** A run has lacked a key, first for this request at this step. */
+  noteLack(at: number, request: Request): void {
+    const isStray = at <= this.#lackedAt && !isSame(request, this.#lackedFor);
+    this.#lackedAt = at;
+    this.#lackedFor = request;
+    if (!isStray) return;
+    this.hasStrayed = true;
+    this.#strays += 1;
+    if (this.#strays > straysMax) throw new RedisError(unsteady);
+  }
 
   /** Settles when all answers are here. */
   settled(): Later<void> {
@@ -74,16 +94,16 @@ export class Steps {
       }),
     );
     if (this.#changesOf(at) <= changesMax) throw notHere;
-    throw new RedisError('TRYAGAIN the script asks for something else each time that it is begun');
+    throw new RedisError(unsteady);
   }
 
   #isFor(at: number | string, request: Request): boolean {
-    const asked = this.#requests?.get(at)?.request ?? noRequest;
-    return asked.length === request.length && asked.every((word, n) => request[n]?.equals(word));
+    return isSame(this.#requests?.get(at)?.request ?? noRequest, request);
   }
 
   #begin(at: number | string, request: Request): void {
     const changes = this.#changesOf(at) + (this.#answers?.delete(at) === true ? 1 : 0);
+    this.hasStrayed ||= changes > 0;
     this.#requests ??= new Map();
     this.#requests.set(at, { request, changes });
   }
@@ -91,4 +111,8 @@ export class Steps {
   #changesOf(at: number | string): number {
     return this.#requests?.get(at)?.changes ?? 0;
   }
+}
+
+function isSame(one: Request, other: Request): boolean {
+  return one.length === other.length && one.every((word, at) => other[at]?.equals(word));
 }

@@ -5,15 +5,13 @@
 import { RedisError } from '../base/errors.ts';
 import { after, isLater, type Later, shaped } from '../base/later.ts';
 import type { Stamp } from '../causal/record.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { Place } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
-import type { ElementKind } from '../storage/element-keys.ts';
 import type { Ground } from './ground.ts';
-import type { KeyElements } from './key-elements.ts';
-import { noRequest, type Request, Steps } from './steps.ts';
-import { type Crates, NotHere, notHere, type Taken, type Unit } from './unit.ts';
-import { UnitView } from './unit-view.ts';
+import { RunningUnit } from './running-unit.ts';
+import { Steps } from './steps.ts';
+import { NotHere, notHere, type Taken, type Unit } from './unit.ts';
+import type { UnitView } from './unit-view.ts';
 
 /** Where a unit runs: on the data of one node alone, or over a ring. */
 export interface UnitGround extends Ground {
@@ -100,6 +98,7 @@ export class UnitRun<T> {
     try {
       const value = this.#body(unit);
       if (unit.isVoid) throw notHere;
+      unit.counts();
       if (unit.failure !== undefined) throw unit.failure;
       const { changed, flushes } = view;
       const isReader = changed.length + flushes.size === 0;
@@ -117,7 +116,8 @@ export class UnitRun<T> {
       const isVoid = error instanceof NotHere || unit.isVoid;
       if (isVoid && this.#ground.keepVoid !== undefined) this.#ground.keepVoid(view);
       else view.revert(0);
-      if (isVoid) return { lacks: this.#load(view.missing) };
+      if (isVoid) return { lacks: this.#load(unit) };
+      unit.counts();
       return { value: this.#refused(view.allDrafts, error) };
     }
   }
@@ -145,7 +145,8 @@ export class UnitRun<T> {
     return isReader ? done.then(answer, () => this.start()) : done.then(answer);
   }
 
-  #load(missing: readonly Place[]): Later<void> {
+  #load({ view: { missing }, soundAt, soundRequest }: RunningUnit): Later<void> {
+    if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));
     // All but the first are guesses.
     for (const [index, place] of missing.entries()) {
@@ -158,139 +159,6 @@ export class UnitRun<T> {
     const answers = this.#steps.settled();
     this.#ground.awaits?.(answers, places.size);
     return answers;
-  }
-}
-
-/** More than one command of a unit ever asks for. */
-const stepsMax = 2 ** 30;
-
-/** One run of a unit. */
-class RunningUnit implements Unit {
-  readonly view: UnitView;
-  readonly nowMs: number;
-  /** Of an attempt that has emptied a database, which cannot be taken back by itself. */
-  failure: unknown;
-  comesFirst = false;
-  readonly #steps: Steps;
-  readonly #furthest: number;
-  #asked = 0;
-  #request: Request = noRequest;
-  /** How many answers of each kind were asked for. */
-  #kept: Map<string, number> | undefined;
-  #committed: (() => void)[] | undefined;
-
-  constructor(ground: UnitGround, open: OpenDraft, drafts: Draft[], steps: Steps) {
-    this.nowMs = ground.nowMs;
-    this.#steps = steps;
-    this.#furthest = steps.furthest;
-    this.view = new UnitView(ground, open, drafts, this);
-  }
-
-  get coordinator(): Coordinator {
-    return this.view;
-  }
-
-  elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
-    return this.view.elements(db, key, kind);
-  }
-
-  anyElements(db: number, key: Buffer): KeyElements | undefined {
-    return this.view.anyElements(db, key);
-  }
-
-  hasOpened(db: number, key: Buffer): boolean {
-    return this.view.hasOpened(db, key);
-  }
-
-  store(db: number, key: Buffer, crates: Crates): void {
-    this.view.store(db, key, crates);
-  }
-
-  need(db: number, keys: readonly Buffer[]): void {
-    this.view.need(db, keys);
-  }
-
-  revive(db: number, key: Buffer): void {
-    this.view.revive(db, key);
-  }
-
-  goesOn(steps?: number): void {
-    this.view.goesOn(steps);
-  }
-
-  once<A>(start: () => Later<A>): A {
-    this.goesOn();
-    return this.#steps.take(this.#nextStep(), start, this.#request);
-  }
-
-  keep<A>(kind: string, start: () => Later<A>, holds?: (kept: A) => boolean): A {
-    this.#kept ??= new Map();
-    const number = (this.#kept.get(kind) ?? 0) + 1;
-    this.#kept.set(kind, number);
-    return this.#steps.keep(`${number} ${kind}`, start, holds);
-  }
-
-  nextCommand(): void {
-    this.#asked = (Math.floor(this.#asked / stepsMax) + 1) * stepsMax;
-    this.#request = noRequest;
-  }
-
-  asksFor(request: Request): void {
-    this.#request = request;
-  }
-
-  #nextStep(): number {
-    const at = this.#asked;
-    this.#asked += 1;
-    this.#steps.furthest = Math.max(this.#asked, this.#furthest);
-    return at;
-  }
-
-  get isVoid(): boolean {
-    return this.view.missing.length > 0;
-  }
-
-  get isRepeating(): boolean {
-    return this.#asked <= this.#furthest;
-  }
-
-  mark(): number {
-    return this.view.mark;
-  }
-
-  revert(mark: number): void {
-    this.view.revert(mark);
-  }
-
-  attempt<A>(run: () => A): A {
-    const { mark, flushes } = this.view;
-    const waiting = this.#committed?.length ?? 0;
-    try {
-      return run();
-    } catch (error) {
-      this.view.revert(mark);
-      this.#committed?.splice(waiting);
-      if (this.view.flushes !== flushes) this.failure ??= error;
-      throw error;
-    }
-  }
-
-  mustComeFirst(): void {
-    this.comesFirst = true;
-  }
-
-  onCommit(run: () => void): void {
-    this.#committed ??= [];
-    this.#committed.push(run);
-  }
-
-  /** Whether something has to be done once it is committed. */
-  get awaitsCommit(): boolean {
-    return this.#committed !== undefined;
-  }
-
-  committed(): void {
-    if (this.#committed !== undefined) for (const run of this.#committed) run();
   }
 }
 

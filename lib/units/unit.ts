@@ -69,6 +69,10 @@ export interface Unit {
   readonly isVoid: boolean;
   /** The step under way has run before, and has been counted. */
   readonly isRepeating: boolean;
+  /** An earlier run has asked for something else than the one before it. */
+  readonly hasStrayed: boolean;
+  /** For MONITOR and the log: called at the end of this run, however it ends, unless it is void. */
+  unlessVoid(report: () => void): void;
   /** Forgets what has been written since `mark` was taken: a command that fails leaves nothing. */
   mark(): number;
   revert(mark: number): void;

@@ -67,6 +67,43 @@ for (const nodes of [1, 3]) {
       }
     });
 
+    it('stores no time before one that another script has stored meanwhile', async () => {
+      const ring = await new SimRing(7, { nodes }).found();
+      for (const at of numbers(40)) await ring.run(0, 'SADD', `cold${at}`, 1);
+      await restart(ring);
+      const script = `local time = redis.call('time') local now = time[1] * 1e6 + time[2]
+        local last = redis.call('get', KEYS[1]) or 0 redis.call('scard', ARGV[1])
+        redis.call('set', KEYS[1], string.format('%d', now)) return now - last`;
+      const clients = numbers(8).map(async (client) => {
+        const connection = ring.connect(0);
+        for (const at of numbers(5)) {
+          const set = client % 2 === 0 ? `cold${client * 5 + at}` : 'cold1';
+          expect(await connection.send('EVAL', script, 1, 'last', set)).to.be.at.least(0);
+        }
+      });
+      await ring.time.run(Promise.all(clients));
+    });
+
+    it('shows MONITOR the run that counts, with what was answered in an earlier one', async () => {
+      const ring = await new SimRing(8, { nodes }).found();
+      await ring.run(0, 'SADD', 'users', 'ann');
+      await restart(ring);
+      const monitor = ring.connect(0);
+      await ring.time.run(monitor.send('MONITOR'));
+      const script = `return redis.call(redis.call('sismember', 'users', 'ann') == 1
+        and 'incr' or 'del', 'granted')`;
+      expect(
+        await exec(ring, [
+          ['KEYS', 'x'],
+          ['EVAL', script, 0],
+        ]),
+      ).to.deep.equal([[], 1]);
+      await ring.time.advance(10);
+      const lines = ring.at(0).messagesTo(monitor.session);
+      const names = lines.map((line) => /\] "(\w+)"/.exec(`${line}`)?.[1]);
+      expect(names).to.deep.equal(['MULTI', 'KEYS', 'EVAL', 'sismember', 'incr', 'EXEC']);
+    });
+
     it('gives no script the rights of a user that comes behind it', async () => {
       const ring = await new SimRing(3, { nodes }).found();
       await ring.run(0, 'SET', 'cold', 1);
@@ -150,5 +187,17 @@ describe('a script that removes the first field of a hash, and then needs anothe
       redis.call('HSET', 'job:' .. first, 'state', 'taken')
       return first`;
     expect(await ring.run(0, 'EVAL', source, 1, 'tasks')).to.equal('z');
+  });
+});
+
+describe('a script that names another key in each run', () => {
+  it('is ended, and has changed nothing', async () => {
+    const ring = await new SimRing(77, { nodes: 3 }).found();
+    await ring.run(0, 'SET', 'lock', 1, 'PX', 10_000_000);
+    const source = `redis.call('INCR', KEYS[1])
+      return redis.call('INCR', 'at:' .. redis.call('PTTL', KEYS[1]))`;
+    expect(await ring.run(0, 'EVAL', source, 1, 'lock')).to.match(/^-TRYAGAIN /);
+    expect(await ring.run(0, 'KEYS', '*')).to.deep.equal(['lock']);
+    expect(await ring.run(0, 'GET', 'lock')).to.equal('1');
   });
 });

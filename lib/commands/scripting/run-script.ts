@@ -196,7 +196,9 @@ class Run implements ScriptRun {
   }
 
   log(level: number, message: string): void {
-    this.#call.ports.system.log[logLevels[level] ?? 'notice'](message, { by: 'a script' });
+    const { log } = this.#call.ports.system;
+    const write = (): void => log[logLevels[level] ?? 'notice'](message, { by: 'a script' });
+    unitOf(this.#call).unlessVoid(write);
   }
 }
 

@@ -10,7 +10,9 @@ import { info } from './info.ts';
 import { waitCommand } from './wait.ts';
 
 function time(call: Call): Reply {
-  const nowUs = drawn(call, 'time', () => call.ports.timeUs());
+  // Anew in each run, as others may have stored later times, unless the script names keys by it.
+  const isKept = (): boolean => call.unit?.hasStrayed === true;
+  const nowUs = drawn(call, 'time', () => call.ports.timeUs(), isKept);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
 }
 
