@@ -40,6 +40,7 @@ import type { Draft } from '../replica/draft.ts';
 import type { Random } from '../runtime/ports.ts';
 import { crateKey, type ElementKind, elementKinds } from '../storage/element-keys.ts';
 import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
+import { withoutEmptied } from './reconciling.ts';
 import { besideFills } from './uncrated.ts';
 import type { Taken } from './unit.ts';
 
@@ -232,7 +233,8 @@ export class KeyElements {
       this.#clear();
       return;
     }
-    const record = deletedAlone(this.#head, owners);
+    const otherType = this.#collection().size > 0 ? withoutEmptied(this.#head) : undefined;
+    const record = otherType ?? deletedAlone(this.#head, owners);
     if (record === undefined) owners.reconcile(this.#head.place);
     else this.#changes.change(this.#head, record);
   }

@@ -100,6 +100,22 @@ describe('the removal of the last element that an owner knows', () => {
     await expectLeft(namesOf(1001));
   });
 
+  it('shows the other type at once, so that a SET replaces that one for good', async () => {
+    const mend = ring.split();
+    await ring.time.advance(3000);
+    expect(await ring.run(1, 'HSET', key, 'field', 1)).to.equal(1);
+    await ring.time.advance(20_000);
+    expect(await ring.run(0, 'SADD', key, 'x')).to.equal(1);
+    mend();
+    await ring.time.advance(healedMs);
+    await restartAll();
+    expect(await ring.run(0, 'SPOP', key)).to.equal('x');
+    expect(await ring.run(0, 'TYPE', key)).to.equal('+hash');
+    expect(await ring.run(0, 'SET', key, 'text')).to.equal('+OK');
+    await ring.time.advance(healedMs);
+    for (const node of ring.present) expect(await ring.run(node, 'GET', key)).to.equal('text');
+  });
+
   it('soon ends a key with crates that an earlier process has made', async () => {
     await ring.run(1, 'SADD', `{${key}}source`, ...namesOf(1001));
     await ring.run(1, 'COPY', `{${key}}source`, key);
