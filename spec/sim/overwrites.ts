@@ -185,22 +185,19 @@ function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[]
   return type === key.type && isWrongType(text) ? elements : undefined;
 }
 
-/** Of two strings beside each other the one with the higher stamp shows. */
-function slackMs(one: Write, other: Write): number {
-  return one.verb === 'SET' && other.verb === 'SET' ? aheadMs : 0;
-}
-
 /** The removal of its last element ends a key, with a string that the collection has hidden. */
 function mayCover(later: Write, write: Write): boolean {
   const isOfOther = later.verb === 'remove' && write.verb !== 'SET' && later.value !== write.value;
   if (later.verb === 'add' || isOfOther) return false;
-  return later.untilMs > write.fromMs - slackMs(later, write);
+  // Of a string and another string or a tombstone beside it, the higher stamp shows.
+  return later.untilMs > write.fromMs - (write.verb === 'SET' ? aheadMs : 0);
 }
 
 function mustCover(later: Write, write: Write): boolean {
   const isOfOther = later.verb === 'remove' && later.value !== write.value;
   if (later.verb === 'add' || isOfOther || later.untilMs === never) return false;
-  return later.fromMs > write.untilMs + slackMs(later, write);
+  const areStrings = later.verb === 'SET' && write.verb === 'SET';
+  return later.fromMs > write.untilMs + (areStrings ? aheadMs : 0);
 }
 
 function isWrongType(reply: unknown): boolean {
