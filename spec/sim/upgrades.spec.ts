@@ -156,6 +156,25 @@ describe('a node of the first release', () => {
   }
 });
 
+describe('a ring with a member of the first release', () => {
+  it('refuses at once what would be incomplete or done by half', async function () {
+    const released = await releasedNode();
+    if (released === undefined) this.skip();
+    const program = (at: number) => (at === 2 ? released : undefined);
+    const ring = await new SimRing(5, {
+      nodes: 3,
+      directives: { partitions: '8' },
+      program,
+    }).found();
+    for (const line of ['CLIENT TRACKING ON', 'SAVE', 'BGSAVE', 'DYN.LOAD']) {
+      expect(await ring.run(0, ...line.split(' ')), line).to.match(
+        /^-ERR .* wait .*; n3 does not$/,
+      );
+    }
+    expect(await ring.run(0, 'CLIENT', 'TRACKING', 'OFF')).to.equal('+OK');
+  });
+});
+
 describe('a node that others have joined', () => {
   it('remembers what they can do, and serves collections when it starts without them', async () => {
     const directives = { partitions: '8', quorum: '3 1 1' };

@@ -112,6 +112,8 @@ export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
     return ok;
   }
   if (!isWord(args[2], 'on')) throw new RedisError(syntaxError);
+  // Members of the first release do not tell what they change.
+  ports.members.requireAll('collections', 'CLIENT TRACKING');
   const before = session.caching;
   const mode = modeOf(wanted, before);
   const known = before?.prefixes ?? [];

@@ -18,7 +18,8 @@ async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const options = new Options(args, 1);
   const replaces = options.take('replace');
   if (!options.done) options.refuse();
-  const { files, settings } = call.ports;
+  const { files, members, settings } = call.ports;
+  members.requireAll('collections', 'DYN.LOAD');
   const name = settings.text('dbfilename');
   if (!(await files.names()).includes(name)) {
     throw new RedisError(`ERR there is no file ${name} in dir`);

@@ -40,9 +40,10 @@ const bgsave: Handler = (call, args) => {
   return new SimpleString('Background saving started');
 };
 
-/** Throws at once if another one is under way. */
+/** Throws at once if another one is under way, or members cannot run DUMP in a transaction. */
 function write(call: Call): Promise<void> {
-  const { files, saves, settings } = call.ports;
+  const { files, members, saves, settings } = call.ports;
+  members.requireAll('collections', 'SAVE');
   const name = settings.text('dbfilename');
   return saves.run(async () => {
     await refuseOthers(call, name);
