@@ -11,7 +11,8 @@ import { holdsCollection, liveSiblings, visible } from '../causal/visible.ts';
 import type { Reply } from '../protocol/reply.ts';
 import { argument, firstKey } from './arguments.ts';
 import { type Call, type Handler, wallMsOf } from './command.ts';
-import { Session } from './session.ts';
+import { readEach } from './fan-out.ts';
+import { Session, type Watched } from './session.ts';
 import { asUnit } from './together.ts';
 
 const nothingLives = 'nothing ';
@@ -42,7 +43,7 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
  * and what a deleted record has seen is forgotten one day. Only where nothing lives does it tell
  * that a key has lived again. So are the removals of elements forgotten, which their number tells.
  */
-export function differ(before: string, now = ''): boolean {
+function differ(before: string, now = ''): boolean {
   const isMissing = before.startsWith(nothingLives) && now.startsWith(nothingLives);
   if (isMissing) return newestIn(now) > newestIn(before);
   const [was, is] = [partsOf(before), partsOf(now)];
@@ -89,4 +90,16 @@ function versionText(record: Record, nowMs: number): string {
 
 function textOf(dots: VersionVector): string {
   return dots.map(({ actor, stamp }) => `${actor}:${stamp}`).join(',');
+}
+
+/** Whether any of these keys has another version than WATCH saw. */
+export function haveChanged(call: Call, watched: readonly Watched[]): Later<boolean> {
+  if (watched.length === 0) return false;
+  const keys = watched.map(({ key }) => key);
+  const versions = readEach(call, keys, (key, index) =>
+    versionNow(call, watched[index]?.db ?? 0, key),
+  );
+  return after(versions, (now) =>
+    watched.some(({ version }, index) => differ(version, now[index])),
+  );
 }

@@ -149,7 +149,7 @@ export const mutants: readonly Mutant[] = [
     why: 'EXEC does not look again at what was watched',
     edits: [
       {
-        file: 'lib/commands/connection/transactions.ts',
+        file: 'lib/commands/versions.ts',
         find: 'if (watched.length === 0) return false;',
         replace: 'if (watched.length >= 0) return false;',
       },

@@ -1,0 +1,157 @@
+/**
+ * Where the commands of an EXEC run: as a unit of work at an owner of all their keys, which they
+ * are sent to. Where there is none, they run one after the other (in-order.ts).
+ */
+import { after, type Later } from '../../base/later.ts';
+import type { PeerRef } from '../../coordinator/common/coordinator.ts';
+import { NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
+import type { Unit } from '../../units/unit.ts';
+import type { Call } from '../command.ts';
+import { delegate, isOfRing, mayTravel } from '../delegated.ts';
+import { noteWrite } from '../key-notes.ts';
+import { ignoredBy } from '../overwrites.ts';
+import type { QueuedCommand, Watched } from '../session.ts';
+import { runInside, untilTurnEnds, withFork, within } from '../together.ts';
+import { haveChanged } from '../versions.ts';
+import { answerOf, runBatch } from './in-order.ts';
+
+/** `movesLeft`: how often it may go to new owners of the keys before it has begun. */
+export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Reply> {
+  const { session, ports } = call;
+  const { db, watched, queue, used } = batch;
+  const keys = watched.length === 0 ? used : [...watched.map(({ key }) => key), ...used];
+  const node = ports.units.nodeFor(db, keys);
+  const elsewhere = movesLeft > 0 ? () => execWhere(call, batch, movesLeft - 1) : undefined;
+  if (node === 'several') return execApart(call, watched, queue, keys);
+  if (call.settledHere || node === 'here') return execTogether(call, batch, elsewhere);
+  // What speaks of this node or this connection has to be run here.
+  if (session.contexts === undefined && queue.every(mayTravel)) {
+    return delegateAll(call, node, watched, queue);
+  }
+  if (ports.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
+  const maySplit = session.contexts === undefined && !setsTermsForRing(queue);
+  return maySplit && ports.members.allCan('keyless-batches')
+    ? delegateSome(call, node, batch)
+    : execApart(call, watched, queue, keys);
+}
+
+/** They say as whom later commands run, or what the client hears of them. */
+const termSetters = new Set(['auth', 'hello', 'client|tracking', 'client|caching']);
+
+/** Whether a command of this node has to run before one that a peer would run. */
+function setsTermsForRing(queue: readonly QueuedCommand[]): boolean {
+  const at = queue.findIndex(({ entry }) => termSetters.has(entry.fullName));
+  return at >= 0 && queue.slice(at).some(isOfRing);
+}
+
+/** What speaks of this node or this connection runs here, once the peer has run the rest. */
+async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch): Promise<Reply> {
+  const reply = await delegateAll(call, peer, watched, queue.filter(isOfRing));
+  if (!Array.isArray(reply)) return reply;
+  const theirs: IterableIterator<Reply> = reply.values();
+  const here = { ...call, batched: true };
+  const replies: Reply[] = [];
+  for (const command of queue) {
+    const { entry, args } = command;
+    const answer = isOfRing(command) ? (theirs.next().value ?? null) : await entry.run(here, args);
+    if (entry.fullName === 'select') await entry.runUncounted(here, args);
+    replies.push(answer instanceof NoReply ? ok : answer);
+  }
+  return replies;
+}
+
+function delegateAll(
+  call: Call,
+  peer: PeerRef,
+  watched: readonly Watched[],
+  queue: readonly QueuedCommand[],
+): Later<Reply> {
+  noteWrites(call, queue);
+  const reply = delegate(call, peer, { watched, commands: queue.map(({ args }) => args) });
+  if (!call.diagnostics.isMonitored) return reply;
+  return after(reply, (answers) => {
+    const hasRun = Array.isArray(answers);
+    if (hasRun) for (const { entry, args } of queue) call.diagnostics.show(entry, call, args);
+    return answers;
+  });
+}
+
+interface Batch {
+  readonly db: number;
+  readonly watched: readonly Watched[];
+  readonly queue: readonly QueuedCommand[];
+  /** The keys of the queue. */
+  readonly used: readonly Buffer[];
+}
+
+function lookUpOf({ entry }: QueuedCommand): LookUp | undefined {
+  return entry.row.looksUp;
+}
+
+/** All commands as one unit of work, unless something watched has changed. */
+function execTogether(
+  call: Call,
+  { db, watched, queue, used }: Batch,
+  elsewhere: (() => Later<Reply>) | undefined,
+): Later<Reply> {
+  const { session, ports } = call;
+  const { r, w, user } = session;
+  const keys = used.map((key) => ({ db, key }));
+  const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
+  const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
+  const ignores = ignoredBy(db, () => queue, watched);
+  const needs = { keys: [...watched, ...keys], r, w, looksUp, ignores, recipient: session };
+  const run = (unit: Unit): Reply => {
+    session.db = db;
+    session.user = user;
+    return withFork(session, unit, () => {
+      const inside = within(call, unit);
+      if (unit.once(() => haveChanged(inside, watched))) return nullArray;
+      const runOne = ({ entry, args }: QueuedCommand): Reply => {
+        unit.nextCommand();
+        const reply = runInside(inside, entry, args);
+        return reply instanceof NoReply ? ok : reply;
+      };
+      return inTurn?.(runOne) ?? queue.map(runOne);
+    });
+  };
+  return ports.units.run(needs, run, elsewhere);
+}
+
+/**
+ * In order, as one batch, where no node can change all keys together: isolated among
+ * read-modify-writes if one node is the first owner of all of them, else others may come between.
+ * To hold slots here while waiting for other nodes, which do the same, would be a deadlock. Slots
+ * do not depend on the db, so those of keys that were watched in another one are held too.
+ */
+function execApart(
+  call: Call,
+  watched: readonly Watched[],
+  queue: readonly QueuedCommand[],
+  keys: readonly Buffer[],
+): Later<Reply> {
+  const { session, coordinator } = call;
+  const { db } = session;
+  if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
+  const place = call.settledHere ? 'here' : coordinator.coordinatorOf(db, keys);
+  if (place === 'here') {
+    const settled = { ...call, settledHere: true };
+    return answerOf(
+      coordinator.exclusive(db, keys, (inside) =>
+        runBatch({ ...settled, coordinator: inside }, watched, queue),
+      ),
+    );
+  }
+  const travels = session.contexts === undefined && queue.every(mayTravel);
+  return place === 'several' || !travels
+    ? answerOf(runBatch(call, watched, queue))
+    : delegateAll(call, place, watched, queue);
+}
+
+function noteWrites(call: Call, queue: readonly QueuedCommand[]): void {
+  for (const { entry, args } of queue) {
+    if (!entry.mayWrite) continue;
+    for (const key of entry.keysOf(args)) noteWrite(call, call.session.db, key);
+  }
+}
