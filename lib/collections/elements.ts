@@ -19,6 +19,9 @@ const usualMapMax = 4096;
 /** The same once there was a name that a `Map` does not hash. */
 const unhashedMapMax = 64;
 
+/** Slabs are laid out anew once they hold less than this part of the most that they have held. */
+const shrunkTo = 1 / 64;
+
 const hashes = 2 ** 32;
 
 /** If more have changed, all have to be looked at. */
@@ -29,6 +32,7 @@ export class Elements {
   #mapMax: number;
   #store: ElementStore<unknown> = new MapStore();
   #isInSlabs = false;
+  #mostInStore = 0;
   #serials = 0;
   #orders: { [order in Order]?: Ranked } = {};
   /** The same as a list, for what changes all of them. */
@@ -84,7 +88,7 @@ export class Elements {
   add(name: string, value: string, serial: number = this.#serials++): void {
     if (this.#watching.length > 0) this.#note(name);
     if (name.length > hashedCharsMax) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
-    if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore();
+    if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore(true);
     const element = { name, value, hash: hashOf(name, this.#seed), serial };
     const item = this.#store.add(element);
     this.#lastName = undefined;
@@ -109,11 +113,13 @@ export class Elements {
     if (item === undefined) return undefined;
     if (this.#watching.length > 0) this.#note(name);
     const element = store.read(item);
+    this.#mostInStore = Math.max(this.#mostInStore, store.size);
     for (const order of this.#kept) order.remove(item, element);
     store.remove(item);
     this.#lastName = undefined;
     // Few among many places are hard to draw from, and memory goes only with the slabs.
-    if (this.#isInSlabs && this.size < this.#mapMax / 8) this.#changeStore();
+    const fewest = Math.max(this.#mapMax / 8, Math.floor(this.#mostInStore * shrunkTo));
+    if (this.#isInSlabs && this.size < fewest) this.#changeStore(this.size >= this.#mapMax);
     return element;
   }
 
@@ -188,9 +194,10 @@ export class Elements {
     for (const item of store) yield store.read(item);
   }
 
-  #changeStore(): void {
+  #changeStore(isInSlabs: boolean): void {
     const elements = [...this];
-    this.#isInSlabs = !this.#isInSlabs;
+    this.#isInSlabs = isInSlabs;
+    this.#mostInStore = 0;
     this.#store = this.#isInSlabs ? new SlabStore(this.#seed) : new MapStore();
     for (const { name, value, hash } of elements) {
       this.#store.add({ name, value, hash, serial: this.#serials++ });

@@ -128,6 +128,17 @@ describe('the elements of a key', () => {
     expect(draws).to.be.below(50);
   });
 
+  it('give memory back when few are left of very many, and keep their order', () => {
+    const elements = new Elements(1, 100);
+    for (let n = 0; n < 50_000; n += 1) elements.add(String(n).padStart(5, '0'), '');
+    elements.ranked('name');
+    const most = elements.bytes;
+    for (let n = 0; n < 49_500; n += 1) elements.delete(String(n).padStart(5, '0'));
+    expect(elements.bytes).to.be.below(most / 10);
+    const [first] = elements.ranked('name').range(0, 1, false);
+    expect([elements.size, first?.name]).to.deep.equal([500, '49500']);
+  });
+
   it('give memory back when others take their places, whatever stays for ever', () => {
     const elements = new Elements(1, 100);
     const value = 'x'.repeat(100);
