@@ -1,7 +1,7 @@
 /** The difference of sets, for SDIFF and ZDIFF. */
 import { Elements } from '../collections/elements.ts';
 import type { Element } from '../collections/ordering.ts';
-import type { Members } from './key-by-key.ts';
+import type { Members } from './gathering.ts';
 
 /** From this ratio of sizes on it is quicker to list a set than to ask it for each member. */
 const smallerBy = 4;

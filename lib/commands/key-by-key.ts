@@ -3,13 +3,11 @@
  * after another, each at an owner of it. What they answer is not of one moment, and other clients
  * may come between.
  */
-import { emptyBytes, mapKey } from '../base/bytes.ts';
+import { emptyBytes } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
-import { Elements } from '../collections/elements.ts';
 import { scoreOfValue } from '../collections/scores.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
-import { Bulk, ErrorReply, NullArray, nullArray, type Reply } from '../protocol/reply.ts';
-import type { KeyElements } from '../units/key-elements.ts';
+import { ErrorReply, NullArray, nullArray, type Reply } from '../protocol/reply.ts';
 import { noOwnerOfAll, refusingApart } from './apart.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
@@ -22,9 +20,6 @@ type Keys = (args: readonly Buffer[]) => readonly Buffer[];
 
 /** The same request for one of its keys, by the place of that key among them. */
 export type Alone = (args: readonly Buffer[], at: number) => readonly Buffer[];
-
-/** What is asked of a set or a sorted set that is only read, wherever its members come from. */
-export type Members = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
 
 export function isNothing(reply: Reply): boolean {
   return reply === null || reply instanceof NullArray;
@@ -50,15 +45,6 @@ export function aloneOfCounted(countAt: number, keysOf: Keys): Alone {
     args[countAt + 1 + at] as Buffer,
     ...args.slice(countAt + 1 + keysOf(args).length),
   ];
-}
-
-/** The members in an answer, in the turn of it: it may come from another node. */
-export function membersIn(entries: Iterable<readonly [name: Reply, value: string]>): Members {
-  const members = new Elements();
-  for (const [name, value] of entries) {
-    members.set(name instanceof Bulk ? name.text : mapKey(name as Buffer), value);
-  }
-  return members;
 }
 
 /** The result of a STORE form: its name, and each element with its value. */

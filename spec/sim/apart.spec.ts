@@ -40,6 +40,33 @@ describe('keys that no node owns all of', () => {
     expect(await run('ZUNION', 9, ...keys)).to.equal('-ERR syntax error');
   });
 
+  it('give the answers of one node if a source is large, and that is not sent whole', async () => {
+    const single = await new SimRing(62, { nodes: 1 }).found();
+    const many = Array.from({ length: 3000 }, (_, at) => `own${at + 1}`);
+    const fills = [
+      ['SADD', 'large:set', 'all', ...many],
+      ['ZADD', 'large:board', '-inf', 'all', ...many.flatMap((name, at) => [at / 10, name])],
+      ...names.map((name, at) => ['SADD', `${name}:few`, 'all', 'own0', 'own7', `own${at}`]),
+    ];
+    for (const words of fills) await Promise.all([run(...words), single.run(0, ...words)]);
+    const few = all('few');
+    const count = few.length + 2;
+    const [first = '', ...others] = few;
+    const missing = others.map((key) => `${key}:missing`);
+    for (const words of [
+      ['SINTER', 'large:set', ...few],
+      ['SINTERCARD', count - 1, ...few, 'large:set'],
+      ['SDIFF', first, 'large:set', ...missing],
+      ['ZINTER', count, 'large:board', 'large:set', ...few, 'WITHSCORES'],
+      ['ZDIFF', count - 1, first, 'large:board', ...missing, 'WITHSCORES'],
+      ['SINTER', 'large:board', ...few],
+    ]) {
+      const before = ring.network.sentBytes;
+      expect(await run(...words), `${words}`).to.deep.equal(await single.run(0, ...words));
+      expect(ring.network.sentBytes - before, `${words}`).to.be.below(many.join('').length);
+    }
+  });
+
   it('are combined into another key', async () => {
     for (let at = 0; at < 7; at += 1) {
       const [set, board] = [`set${at}`, `board${at}`];

@@ -132,6 +132,7 @@ class End implements Socket {
 }
 
 export class SimNetwork {
+  sentBytes = 0;
   readonly #timers: Timers;
   readonly #random: Random;
   readonly #loopback: boolean;
@@ -245,6 +246,7 @@ export class SimNetwork {
   }
 
   send(end: End, bytes: Buffer): void {
+    this.sentBytes += bytes.length;
     for (let at = 0; at < bytes.length; ) {
       let upTo = Math.min(bytes.length, at + chunkBytesMax);
       if (upTo - at > 1 && this.#random.below(splitOneIn) === 0) {

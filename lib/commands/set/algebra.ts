@@ -6,7 +6,8 @@ import { argument, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { difference } from '../difference.ts';
 import { bulksOfNames, elementsToRead, storeElements, together } from '../elements.ts';
-import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
+import { type Algebra, gathered, type Members } from '../gathering.ts';
+import { type Made, storesGathered } from '../key-by-key.ts';
 import { everyArgument } from '../key-positions.ts';
 import { setEvent } from '../notifier.ts';
 import { mapPaced } from '../pacing.ts';
@@ -28,39 +29,34 @@ function union(sets: readonly Members[]): Iterable<Element> {
   return members.values();
 }
 
+const operations: { readonly [name in Algebra]: Operation } = {
+  union,
+  inter: intersection,
+  diff: difference,
+};
+
 function setsOf(call: Call, keys: readonly Buffer[]): readonly Members[] {
   return keys.map((key) => elementsToRead(call, key, 'set'));
 }
 
-/** The same from the owners of each, where no node owns them all. */
-function gathered(call: Call, keys: readonly Buffer[]): Promise<readonly Members[]> {
-  const name = Buffer.from('SUNION');
-  return Promise.all(
-    keys.map(async (key) => {
-      const { items } = (await sunion(call, [name, key])) as SetReply;
-      return membersIn(items.map((member) => [member, '']));
-    }),
-  );
-}
-
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
 
-function answers(operation: Operation): Handler {
+function answers(name: Algebra): Handler {
+  const operation = operations[name];
   const answer = (sets: readonly Members[]): Reply =>
     new SetReply(bulksOfNames(inOrder([...operation(sets)])));
   return together(
     keysOf,
     (call, args) => answer(setsOf(call, keysOf(args))),
-    (call, args) => gathered(call, keysOf(args)).then(answer),
+    (call, args) => gathered(call, keysOf(args), name, 'sets').then(answer),
   );
 }
 
-const sunion = answers(union);
-
-function stores(operation: Operation, event: string): Handler {
+function stores(algebra: Algebra): Handler {
+  const operation = operations[algebra];
   const make = (call: Call, sets: readonly Members[]): Made => {
     const elements = mapPaced(call, operation(sets), ({ name }) => [name, ''] as const);
-    return { kind: 'set', elements, event: setEvent(event) };
+    return { kind: 'set', elements, event: setEvent(`s${algebra}store`) };
   };
   return together(
     keysOf,
@@ -68,7 +64,9 @@ function stores(operation: Operation, event: string): Handler {
       const made = make(call, setsOf(call, args.slice(2)));
       return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
     },
-    storesGathered(keysOf, async (call, args) => make(call, await gathered(call, args.slice(2)))),
+    storesGathered(keysOf, async (call, args) =>
+      make(call, await gathered(call, args.slice(2), algebra, 'sets')),
+    ),
   );
 }
 
@@ -107,7 +105,7 @@ const sintercard: Handler = together(
   },
   async (call, args) => {
     const { keys, limit } = counted(args);
-    return countShared(await gathered(call, keys), limit);
+    return countShared(await gathered(call, keys, 'inter', 'sets'), limit);
   },
 );
 
@@ -130,13 +128,13 @@ export const algebraCommands: readonly Command[] = [
     ...read,
     name: 'sinter',
     summary: 'Intersect multiple sets',
-    handler: answers(intersection),
+    handler: answers('inter'),
   },
   {
     ...store,
     name: 'sinterstore',
     summary: 'Intersect multiple sets and store the resulting set in a key',
-    handler: stores(intersection, 'sinterstore'),
+    handler: stores('inter'),
   },
   {
     name: 'sintercard',
@@ -150,18 +148,18 @@ export const algebraCommands: readonly Command[] = [
     syntax: 'numkeys key [key ...] [LIMIT limit]',
     handler: sintercard,
   },
-  { ...read, name: 'sunion', summary: 'Add multiple sets', handler: sunion },
+  { ...read, name: 'sunion', summary: 'Add multiple sets', handler: answers('union') },
   {
     ...store,
     name: 'sunionstore',
     summary: 'Add multiple sets and store the resulting set in a key',
-    handler: stores(union, 'sunionstore'),
+    handler: stores('union'),
   },
-  { ...read, name: 'sdiff', summary: 'Subtract multiple sets', handler: answers(difference) },
+  { ...read, name: 'sdiff', summary: 'Subtract multiple sets', handler: answers('diff') },
   {
     ...store,
     name: 'sdiffstore',
     summary: 'Subtract multiple sets and store the resulting set in a key',
-    handler: stores(difference, 'sdiffstore'),
+    handler: stores('diff'),
   },
 ];

@@ -13,7 +13,8 @@ import type { Call, Handler } from '../command.ts';
 import { countedKeys } from '../command-index.ts';
 import { difference as differenceOfSets } from '../difference.ts';
 import { elementsToRead, storeElements, together } from '../elements.ts';
-import { type Made, type Members, membersIn, storesGathered } from '../key-by-key.ts';
+import { type Algebra, gathered, type Members } from '../gathering.ts';
+import { type Made, storesGathered } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { mapPaced, sortedPaced } from '../pacing.ts';
 import { type Member, membersReply } from './replies.ts';
@@ -37,7 +38,6 @@ type Operation = (sources: readonly Source[], aggregate: Aggregate) => Iterable<
 type Scored = readonly [name: string, score: number];
 
 const operations = { union, inter: intersection, diff: difference } as const;
-export type OperationName = keyof typeof operations;
 
 function union(sources: readonly Source[], aggregate: Aggregate): Iterable<Scored> {
   const scores = new Map<string, number>();
@@ -109,20 +109,13 @@ function sourcesOf(call: Call, args: readonly Buffer[], countAt: number): readon
 }
 
 /** The same from the owners of each, where no node owns them all. */
-function gathered(
+function fetched(
   call: Call,
   args: readonly Buffer[],
   countAt: number,
+  name: Algebra,
 ): Promise<readonly Members[]> {
-  return Promise.all(
-    keysToCombine(args, countAt).map(async (key) => {
-      const request = [Buffer.from('ZUNION'), Buffer.from('1'), key, Buffer.from('WITHSCORES')];
-      const { entries } = (await zunion(call, request)) as PairsReply;
-      return membersIn(
-        entries.map(([name, score]) => [name, valueOfScore((score as DoubleReply).value)]),
-      );
-    }),
-  );
+  return gathered(call, keysToCombine(args, countAt), name, 'sets or sorted sets');
 }
 
 function kindOf({ coordinator, session }: Call, key: Buffer): 'set' | 'sortedSet' {
@@ -147,7 +140,7 @@ function combine(
   sources: readonly Members[],
   args: readonly Buffer[],
   countAt: number,
-  name: OperationName,
+  name: Algebra,
 ): Combination {
   const options = new Options(args, countAt + 1 + sources.length);
   let weights = sources.map(() => 1);
@@ -179,7 +172,7 @@ function byScore(a: Member, b: Member): number {
   return a.name < b.name ? -1 : 1;
 }
 
-export function combined(name: OperationName): Handler {
+export function combined(name: Algebra): Handler {
   const answer = (call: Call, sources: readonly Members[], args: readonly Buffer[]): Reply => {
     const { found, withScores } = combine(call, sources, args, 1, name);
     const sorted = sortedPaced(call, found, byScore);
@@ -194,13 +187,11 @@ export function combined(name: OperationName): Handler {
   return together(
     (args) => countedKeys(args, 1),
     (call, args) => answer(call, sourcesOf(call, args, 1), args),
-    async (call, args) => answer(call, await gathered(call, args, 1), args),
+    async (call, args) => answer(call, await fetched(call, args, 1, name), args),
   );
 }
 
-const zunion = combined('union');
-
-export function combinedStore(name: OperationName): Handler {
+export function combinedStore(name: Algebra): Handler {
   const keysOf = (args: readonly Buffer[]): readonly Buffer[] => [
     argument(args, 1),
     ...countedKeys(args, 2),
@@ -216,7 +207,9 @@ export function combinedStore(name: OperationName): Handler {
       const made = make(call, sourcesOf(call, args, 2), args);
       return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
     },
-    storesGathered(keysOf, async (call, args) => make(call, await gathered(call, args, 2), args)),
+    storesGathered(keysOf, async (call, args) =>
+      make(call, await fetched(call, args, 2, name), args),
+    ),
   );
 }
 
@@ -224,7 +217,7 @@ export function combinedStore(name: OperationName): Handler {
 export const zintercard: Handler = together(
   (args) => countedKeys(args, 1),
   (call, args) => countShared(sourcesOf(call, args, 1), args),
-  async (call, args) => countShared(await gathered(call, args, 1), args),
+  async (call, args) => countShared(await fetched(call, args, 1, 'inter'), args),
 );
 
 function countShared(all: readonly Members[], args: readonly Buffer[]): number {

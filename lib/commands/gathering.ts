@@ -1,0 +1,120 @@
+/**
+ * Fetches the sources of SINTER, ZDIFF and their like from their owners, where no node owns them
+ * all. An intersection has only members of its smallest source, and a difference only those of its
+ * first: a much larger source is asked for these, and is not sent whole.
+ */
+import { assert } from '../base/assert.ts';
+import { fromMapKey, mapKey } from '../base/bytes.ts';
+import { RedisError, wrongType } from '../base/errors.ts';
+import { Elements } from '../collections/elements.ts';
+import { valueOfScore } from '../collections/scores.ts';
+import {
+  Bulk,
+  DoubleReply,
+  type PairsReply,
+  type Reply,
+  type SetReply,
+} from '../protocol/reply.ts';
+import type { KeyElements } from '../units/key-elements.ts';
+import type { Call } from './command.ts';
+
+/** What is asked of a set or a sorted set that is only read, wherever its members come from. */
+export type Members = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
+
+export type Algebra = 'union' | 'inter' | 'diff';
+
+/** What the sources may be; a sorted set is fetched with its scores. */
+export type Sources = 'sets' | 'sets or sorted sets';
+
+/** From this ratio of sizes on a source is asked, not fetched. */
+const largerBy = 4;
+/** Members that are asked for at a time. */
+const pageMax = 1000;
+
+interface Source {
+  readonly key: Buffer;
+  readonly size: number;
+  /** The command that tells of some of its members. */
+  readonly asks: 'smismember' | 'zmscore';
+}
+
+export async function gathered(
+  call: Call,
+  keys: readonly Buffer[],
+  algebra: Algebra,
+  kinds: Sources,
+): Promise<readonly Members[]> {
+  if (algebra === 'union') return Promise.all(keys.map((key) => whole(call, key, kinds)));
+  const sources = await Promise.all(keys.map((key) => measured(call, key, kinds)));
+  const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
+  assert(leader !== undefined, 'there is a source');
+  const leading = await whole(call, leader.key, kinds);
+  return Promise.all(
+    sources.map((source) => {
+      if (source === leader) return leading;
+      const isLarge = source.size > largerBy * leading.size;
+      return isLarge ? among(call, source, leading) : whole(call, source.key, kinds);
+    }),
+  );
+}
+
+async function measured(call: Call, key: Buffer, kinds: Sources): Promise<Source> {
+  if (kinds !== 'sets') {
+    try {
+      return { key, size: Number(await ask(call, 'zcard', [key])), asks: 'zmscore' };
+    } catch (error) {
+      if (!(error instanceof RedisError && error.message === wrongType)) throw error;
+    }
+  }
+  return { key, size: Number(await ask(call, 'scard', [key])), asks: 'smismember' };
+}
+
+async function whole(call: Call, key: Buffer, kinds: Sources): Promise<Members> {
+  const members = new Elements();
+  if (kinds === 'sets') {
+    const { items } = (await ask(call, 'sunion', [key])) as SetReply;
+    for (const name of items) members.set(textOf(name), '');
+  } else {
+    const words = [Buffer.from('1'), key, Buffer.from('WITHSCORES')];
+    const { entries } = (await ask(call, 'zunion', words)) as PairsReply;
+    for (const [name, score] of entries) members.set(textOf(name), valueIn(score) ?? '');
+  }
+  return members;
+}
+
+/** The members of a source that are among these. It keeps its size: sums go by that order. */
+async function among(call: Call, { key, size, asks }: Source, leading: Members): Promise<Members> {
+  const found = new Elements();
+  const names = Array.from(leading, ({ name }) => name);
+  for (let from = 0; from < names.length; from += pageMax) {
+    const page = names.slice(from, from + pageMax);
+    const answers = (await ask(call, asks, [key, ...page.map(fromMapKey)])) as readonly Reply[];
+    for (const [at, name] of page.entries()) {
+      const value = valueIn(answers[at]);
+      if (value !== undefined) found.set(name, value);
+    }
+  }
+  return {
+    size,
+    get: (name) => found.get(name),
+    has: (name) => found.has(name),
+    [Symbol.iterator]: () => found[Symbol.iterator](),
+  };
+}
+
+async function ask(call: Call, name: string, words: readonly Buffer[]): Promise<Reply> {
+  const handler = call.ownNames.named(name)?.row.handler;
+  assert(handler !== undefined, `the table has ${name}`);
+  return await handler(call, [Buffer.from(name), ...words]);
+}
+
+/** A member in an answer, which may come from another node. */
+function textOf(name: Reply): string {
+  return name instanceof Bulk ? name.text : mapKey(name as Buffer);
+}
+
+/** The value of a member by its score, or by the answer of SISMEMBER; undefined: it is none. */
+function valueIn(answer: Reply | undefined): string | undefined {
+  if (answer instanceof DoubleReply) return valueOfScore(answer.value);
+  return answer === 1 ? '' : undefined;
+}
