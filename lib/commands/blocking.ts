@@ -58,13 +58,14 @@ export function blocking(command: Blocking): Handler {
     if (call.unit !== undefined || call.batched || timeoutMs === undefined) {
       return command.attempt(call, args);
     }
+    const endAtMs = timeoutMs === 0 ? 0 : call.ports.system.clock.monotonicMs() + timeoutMs;
     const owned = ownAll(args);
     const first = command.attempt(call, owned);
     const waitOn = (reply: Reply, ended?: Reply): Later<Reply> => {
       if (!isNothing(reply)) return reply;
       if (ended !== undefined) return ended;
       if (!call.session.mayWait) return leave(call.session);
-      return waitFor(call, command, command.whileWaiting?.(owned) ?? owned, timeoutMs);
+      return waitFor(call, command, command.whileWaiting?.(owned) ?? owned, endAtMs);
     };
     if (!isLater(first)) return waitOn(first);
     const tried = first.then(undefined, (error: unknown) => {
@@ -97,11 +98,12 @@ export async function beforeWait<T>(
   return next(value, ended);
 }
 
+/** `endAtMs`: by the monotonic clock; 0: never. */
 async function waitFor(
   call: Call,
   command: Blocking,
   args: readonly Buffer[],
-  timeoutMs: number,
+  endAtMs: number,
 ): Promise<Reply> {
   const { session, ports, statistics } = call;
   let ended: Reply | undefined;
@@ -122,7 +124,6 @@ async function waitFor(
       next.settle();
     },
   );
-  const endAtMs = timeoutMs === 0 ? 0 : ports.system.clock.monotonicMs() + timeoutMs;
   const cancelTimer = atInstant(call, endAtMs, () => end(command.nothing));
   const stays = session.onLeave(() => end(command.nothing));
   session.unblock = end;
@@ -139,7 +140,8 @@ async function waitFor(
         taken = command.takenFrom?.(reply, args);
         return reply;
       }
-      if (wasCalled) wait.again();
+      if (reply !== undefined) wait.goOn(wasCalled);
+      else if (wasCalled) wait.standAside();
       wasCalled = false;
       const soon = reply === undefined && ports.system.timers.after(againMs, () => next.settle());
       if (ended === undefined) await next;
@@ -188,7 +190,10 @@ async function tryAgain(
   try {
     return await command.attempt(call, args);
   } catch (error) {
-    if (isPassing(call, command, error)) return undefined;
+    if (isPassing(call, command, error)) {
+      const isFinal = command.keysOf(args).length === 1 || codeOf(error) === 'UNCERTAIN';
+      return isFinal ? undefined : tryEach(call, command, args);
+    }
     if (!(error instanceof RedisError && ofOtherKeys.has(codeOf(error)))) throw error;
     if (command.endOf === undefined) return tryEach(call, command, args);
     return command.endOf(error, call, args).then(
@@ -202,23 +207,28 @@ async function tryAgain(
 /** Errors of a try whose keys are no longer what they were when the client began to wait. */
 const ofOtherKeys: ReadonlySet<string | undefined> = new Set(['WRONGTYPE', 'NOGROUP']);
 
-/** One of the keys holds something else by now. That must not hide what the others have. */
+/** One key cannot be had, or holds something else by now. It must not hide what others have. */
 async function tryEach(
   call: Call,
   command: Blocking,
   args: readonly Buffer[],
 ): Promise<Reply | undefined> {
   const { length } = command.keysOf(args);
+  let hasFailed = false;
   for (let at = 0; length > 1 && at < length; at += 1) {
     try {
       const reply = await command.attempt(call, command.alone(args, at));
       if (!isNothing(reply)) return reply;
     } catch (error) {
-      if (isPassing(call, command, error)) return undefined;
-      if (codeOf(error) !== 'WRONGTYPE') throw error;
+      const code = codeOf(error);
+      if (code === 'WRONGTYPE') continue;
+      if (!isPassing(call, command, error)) throw error;
+      // An element may have been taken.
+      if (code === 'UNCERTAIN') return undefined;
+      hasFailed = true;
     }
   }
-  return null;
+  return hasFailed ? undefined : null;
 }
 
 /** The owner of the key cannot be reached, or has not answered. */

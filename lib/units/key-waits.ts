@@ -23,7 +23,9 @@ const noOwner = -1;
 
 export interface Wait {
   /** It has tried again and found nothing: it waits on, in its old place. */
-  again(): void;
+  goOn(wasCalled: boolean): void;
+  /** It was called, and its try has failed: others are called until it goes on. */
+  standAside(): void;
   /** `taken`: the key of which it has taken an element. */
   end(taken?: Buffer): void;
 }
@@ -49,6 +51,7 @@ interface Waiter {
   readonly line: string | undefined;
   readonly sinceMs: number;
   joinedAtMs: number;
+  isAside: boolean;
   readonly called: Called;
 }
 
@@ -87,14 +90,17 @@ export class KeyWaits {
       line,
       sinceMs: nowMs,
       joinedAtMs: nowMs,
+      isAside: false,
       called,
     };
     this.#waiters.set(waiter.number, waiter);
     this.#timer ??= system.timers.every(lookMs, () => this.#look());
     for (const joined of waiter.keys) this.#join(waiter, joined);
     return {
-      again: () => {
-        for (const joined of waiter.keys) this.#join(waiter, joined);
+      goOn: (wasCalled) => this.#goOn(waiter, wasCalled),
+      standAside: () => {
+        waiter.isAside = true;
+        for (const { place, owner } of waiter.keys) this.#leave(waiter, place, owner, false);
       },
       end: (taken) => this.#end(waiter, taken),
     };
@@ -105,6 +111,14 @@ export class KeyWaits {
     const waiter = this.#waiters.get(number);
     if (waiter !== undefined) callFor(waiter, place);
     else this.#tell(from, unitKinds.leave, encodeLeave(number, place, false));
+  }
+
+  #goOn(waiter: Waiter, wasCalled: boolean): void {
+    const { isAside } = waiter;
+    waiter.isAside = false;
+    if (wasCalled || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
+    // An element may have come between its try and its return.
+    if (isAside) waiter.called();
   }
 
   #join(waiter: Waiter, joined: Joined): void {
@@ -149,6 +163,7 @@ export class KeyWaits {
     const nowMs = this.#parts.system.clock.monotonicMs();
     let renewalsLeft = (this.#waiters.size * lookMs) / renewMs + spareRenewals;
     for (const waiter of [...this.#waiters.values()]) {
+      if (waiter.isAside) continue;
       const moved = waiter.keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
       const isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > renewMs;
       if (isOld) renewalsLeft -= 1;

@@ -28,7 +28,7 @@ describe('a command that waits for a key', () => {
       it(`does not go on for a client that ${how} when the first try ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
-        const waits = { begin: () => ({ again: nothing, end: nothing }) };
+        const waits = { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }) };
         const ports = { waits, system: new ManualTime().system() };
         const tried = new Deferred<Reply>();
         const run = blocking({

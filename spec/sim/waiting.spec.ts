@@ -74,3 +74,43 @@ describe('a client that waits for a key', () => {
     expect(sleepers).to.deep.equal([]);
   });
 });
+
+describe('a key of which most owners are down', () => {
+  let ring: SimRing;
+  let sound: string;
+  let lacking: string;
+
+  beforeEach(async () => {
+    ring = await new SimRing(49, { nodes: 5 }).found();
+    const gone = ['n4', 'n5'];
+    const keyWith = async (goneCount: number): Promise<string> => {
+      for (let at = 0; ; at += 1) {
+        const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', `k${at}`)) as readonly string[];
+        if (owners.filter((name) => gone.includes(name)).length === goneCount) return `k${at}`;
+      }
+    };
+    [sound, lacking] = [await keyWith(0), await keyWith(2)];
+    for (const index of [3, 4]) await ring.time.run(ring.stop(index));
+  });
+
+  it('does not hide the elements of other keys from a client that waits for all', async () => {
+    await ring.run(0, 'RPUSH', sound, 'a', 'b');
+    expect(await ring.run(0, 'BLPOP', lacking, sound, 1)).to.deep.equal([sound, 'a']);
+    expect(await ring.run(1, 'BLPOP', sound, lacking, 1)).to.deep.equal([sound, 'b']);
+  });
+
+  it('as the target of a move holds up no other client, and is used once they are back', async () => {
+    const moves = [0, 1].map((at) => ring.connect(at).send('BRPOPLPUSH', sound, lacking, 0));
+    await ring.time.advance(100);
+    const popped = ring.connect(2).send('BLPOP', sound, 2);
+    await ring.time.advance(100);
+    await ring.run(0, 'RPUSH', sound, 'a');
+    expect(await ring.time.run(popped)).to.deep.equal([sound, 'a']);
+    await ring.time.run(Promise.all([ring.start(3), ring.start(4)]));
+    await ring.time.advance(5000);
+    await ring.run(0, 'RPUSH', sound, 'b', 'c');
+    await ring.time.advance(100);
+    expect(await ring.run(0, 'LLEN', lacking)).to.equal(2);
+    expect(await Promise.all(moves)).to.have.members(['b', 'c']);
+  });
+});

@@ -243,7 +243,7 @@ export class Frame {
       parcels: {
         received: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
       },
-      waits: { begin: () => ({ again: nothing, end: nothing }), count: 0 },
+      waits: { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }), count: 0 },
       clients: {
         numberAbove: nothing,
         all: () => clients,
