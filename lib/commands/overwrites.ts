@@ -3,7 +3,10 @@
  * write them while most of their owners are away, as a plain SET does (`UnitNeeds.ignores`).
  */
 import { mapKey } from '../base/bytes.ts';
+import { RedisError } from '../base/errors.ts';
+import type { ErrorReply } from '../protocol/reply.ts';
 import type { Place } from '../records/place.ts';
+import type { Key } from '../units/unit.ts';
 import { isWord } from './arguments.ts';
 import type { QueuedCommand } from './session.ts';
 
@@ -32,16 +35,28 @@ function keysReadBy(commands: readonly QueuedCommand[]): ReadonlySet<string> | u
   return read;
 }
 
-/** `commands` is called only once an owner is missing. */
-export function ignoredBy(
-  db: number,
-  commands: () => readonly QueuedCommand[],
-  watched: readonly { readonly key: Buffer }[] = [],
-): (place: Place) => boolean {
-  let found: { readonly read: ReadonlySet<string> | undefined } | undefined;
-  return ({ db: itsDb, key }) => {
-    found ??= { read: keysReadBy(commands()) };
-    const isWatched = watched.some((one) => one.key.equals(key));
-    return itsDb === db && found.read?.has(mapKey(key)) === false && !isWatched;
+export class Overwrites {
+  readonly #db: number;
+  readonly #commands: () => readonly QueuedCommand[];
+  readonly #watched: readonly Key[];
+  /** undefined: no owner has been missed so far. */
+  #found: { readonly read: ReadonlySet<string> | undefined } | undefined;
+
+  constructor(db: number, commands: () => readonly QueuedCommand[], watched: readonly Key[] = []) {
+    this.#db = db;
+    this.#commands = commands;
+    this.#watched = watched;
+  }
+
+  readonly ignores = ({ db, key }: Place): boolean => {
+    this.#found ??= { read: keysReadBy(this.#commands()) };
+    const isWatched = this.#watched.some((one) => one.key.equals(key));
+    return db === this.#db && this.#found.read?.has(mapKey(key)) === false && !isWatched;
   };
+
+  /** This command has failed. If it was to overwrite a key, those behind it would read that. */
+  failed({ entry, args }: QueuedCommand, { text }: ErrorReply): void {
+    if (this.#found === undefined || entry.pathOf(args) !== 'overwrite') return;
+    throw new RedisError(`CLUSTERDOWN owners are away, and a write has failed: ${text}`);
+  }
 }

@@ -19,7 +19,7 @@ import type { CommandEntry } from './command-index.ts';
 import { delegate } from './delegated.ts';
 import { errorReply } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
-import { ignoredBy } from './overwrites.ts';
+import { Overwrites } from './overwrites.ts';
 import type { QueuedCommand, Session } from './session.ts';
 
 /**
@@ -160,7 +160,7 @@ export function asUnit(
     }
     let kept = args;
     const { r, w } = session;
-    const ignores = targetOf && ignoredBy(db, () => asQueue(call, kept));
+    const ignores = targetOf && new Overwrites(db, () => asQueue(call, kept)).ignores;
     const named = keys.map((key) => ({ db, key }));
     const needs = { keys: named, r, w, looksUp, ignores, recipient: session };
     const answer = ports.units.run(

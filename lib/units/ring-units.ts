@@ -20,7 +20,8 @@ import type { Owners } from './emptied-keys.ts';
 import { Borrower, type Loan, type LoanPorts } from './loans.ts';
 import type { Parcels } from './parcels.ts';
 import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
-import { SlotTurns, type Turn } from './slot-turns.ts';
+import { type Claim, SlotTurns, type Turn } from './slot-turns.ts';
+import { answersFor, lacksOwners } from './stand-ins.ts';
 import type { Key, Unit, UnitNeeds, Units } from './unit.ts';
 import { awaitsNewcomers, type CommitParts, type Life, UnitCommits } from './unit-commits.ts';
 import { type Deadline, deadlineOf, late } from './unit-deadline.ts';
@@ -87,7 +88,7 @@ export class RingUnits implements Units {
   readonly #borrower: Borrower;
   readonly #commits: UnitCommits;
   readonly #owners: Owners;
-  readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serve(waiting, has));
+  readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serveSome(waiting, has));
 
   constructor(parts: UnitParts, reads: QuorumReads, outside: Coordinator, ports: UnitPorts) {
     this.#parts = parts;
@@ -210,7 +211,7 @@ export class RingUnits implements Units {
         const changes = outcome.changed.length + outcome.flushes.size;
         if (isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
         renew(outcome.changed.length);
-        const terms = { loan: loan?.id ?? 0, w: needs.w, life };
+        const terms = { loan: loan?.id ?? 0, needs, life };
         return decisions.watch(underWay.watch(this.#commits.commit(outcome, terms)));
       },
     };
@@ -230,11 +231,21 @@ export class RingUnits implements Units {
     return clock.tick(system.clock.wallMs());
   }
 
+  /** Where owners are missing each runs by itself, or a key that cannot be read would fail all. */
+  #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
+    const [first] = all;
+    const place = all.length > 1 ? first?.places[0] : undefined;
+    if (!first || !place || !lacksOwners(this.#parts, place)) return this.#serve(all, has);
+    const failed = (error: unknown): readonly Waiting[] => {
+      first.fail(error);
+      return [];
+    };
+    const left = this.#serve([first], has).catch(failed);
+    return left.then((some) => [...some, ...all.slice(1)]);
+  }
+
   /** Runs units together, on what a quorum holds of all their keys. */
-  async #serve(
-    all: readonly Waiting[],
-    has: (slots: readonly number[]) => void,
-  ): Promise<readonly Waiting[]> {
+  async #serve(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
     const waiting = all.filter((one) => this.#ownsKeysOf(one));
     if (waiting.length === 0) return [];
     const { system } = this.#parts;
@@ -249,7 +260,8 @@ export class RingUnits implements Units {
       // Only from the loan on does this node keep the rows of keys that get other owners.
       if (!this.#owns(places)) return waiting;
       const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
-      const terms = { rOf: (place: Place) => this.#rOf(place, waiting), looksUp, loan, life };
+      const rOf = (place: Place): number => answersFor(this.#parts, place, waiting);
+      const terms = { rOf, looksUp, loan, life };
       const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
         const voids = new VoidRuns(open, known);
         const nowMs = clock.monotonicMs();
@@ -264,15 +276,6 @@ export class RingUnits implements Units {
     } finally {
       giveBack();
     }
-  }
-
-  /** The most that one of these units asks for; less if they only overwrite the key. */
-  #rOf(place: Place, waiting: readonly Waiting[]): number {
-    const { ring, settings } = this.#parts;
-    const usual = settings().quorum(place.db).r;
-    const r = waiting.reduce((most, { needs }) => Math.max(most, needs.r ?? usual), 1);
-    const up = ring.countUp(ring.ownersOf(place.slot));
-    return up < r && waiting.every(({ needs }) => needs.ignores?.(place)) ? up : r;
   }
 
   /** Runs the first of these units, at least one; answers how many. */

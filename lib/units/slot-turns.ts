@@ -20,14 +20,11 @@ export interface Turn {
   fail(error: unknown): void;
 }
 
-/**
- * Serves some that have waited together; answers those that have to wait for the next time. `has`:
- * to be called with the slots that no other can use until then.
- */
-export type Serve<T extends Turn> = (
-  turns: readonly T[],
-  has: (slots: readonly number[]) => void,
-) => Promise<readonly T[]>;
+/** To be called with the slots that no other unit can use until these are served. */
+export type Claim = (slots: readonly number[]) => void;
+
+/** Serves some that have waited together; answers those that have to wait for the next time. */
+export type Serve<T extends Turn> = (turns: readonly T[], has: Claim) => Promise<readonly T[]>;
 
 /** Where units without keys take turns. */
 const noSlot = -1;

@@ -19,9 +19,10 @@ import type { Draft } from '../replica/draft.ts';
 import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
 import type { Parcels } from './parcels.ts';
-import type { Parcel, Recipient } from './unit.ts';
+import { mayBeHinted } from './stand-ins.ts';
+import type { Parcel, Recipient, UnitNeeds } from './unit.ts';
 import { late } from './unit-deadline.ts';
-import { othersMayStandIn, UnitDelivery } from './unit-delivery.ts';
+import { UnitDelivery } from './unit-delivery.ts';
 import type { Outcome } from './unit-run.ts';
 
 /** One unit until its client is answered. */
@@ -40,7 +41,7 @@ export type CommitParts = WriteParts & Pick<Parts, 'newestStamp' | 'store'>;
 
 interface CommitTerms {
   readonly loan: number;
-  readonly w: number | undefined;
+  readonly needs: UnitNeeds;
   readonly life: Life;
 }
 
@@ -95,7 +96,7 @@ export class UnitCommits {
       .filter(({ showsUnheld }) => showsUnheld)
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
-    if (first !== undefined) this.#refuseUnlessPossible(first, changed, terms);
+    if (first !== undefined) this.#refuseUnlessPossible(first, changed, terms.needs);
     const write = () => ({
       flushed: this.#flush(flushes, terms.life),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
@@ -126,15 +127,14 @@ export class UnitCommits {
   }
 
   /** Call it while nothing has happened yet. */
-  #refuseUnlessPossible({ place }: Draft, changed: Outcome['changed'], { w }: CommitTerms): void {
+  #refuseUnlessPossible({ place }: Draft, changed: Outcome['changed'], needs: UnitNeeds): void {
     const { ring, counts } = this.#parts;
     const owners = ring.ownersOf(place.slot);
-    const wanted = this.#wantedFor(place, w);
+    const wanted = this.#wantedFor(place, needs.w);
     const needed = Math.min(wanted, owners.length);
     const reachable = ring.countTaking(owners);
     if (reachable >= needed && this.#isAtRest(owners)) return;
-    const places = changed.map((draft) => draft.place);
-    if (reachable < needed && !othersMayStandIn(this.#parts, places)) {
+    if (reachable < needed && !mayBeHinted(this.#parts, changed, needs)) {
       counts.writeFailures += 1;
       throw tooFew(needed, reachable);
     }
@@ -169,9 +169,9 @@ export class UnitCommits {
 
   /** Here, and on its way to all other owners. */
   #store(first: Draft, { changed, flushes, taken }: Outcome, terms: CommitTerms): Later<void> {
-    const { loan, w, life } = terms;
+    const { loan, needs, life } = terms;
     const { ring, replica } = this.#parts;
-    const wanted = this.#wantedFor(first.place, w);
+    const wanted = this.#wantedFor(first.place, needs.w);
     const records = changed.map(({ place, record }, at) => {
       if (at >= longMin) this.#parts.succession.goesOn();
       return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
@@ -187,7 +187,7 @@ export class UnitCommits {
     life.parcel = parcel?.sent;
     if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, life);
     const plan = { loan, owners, w: wanted };
-    const share = { records, parcel };
+    const share = { records, parcel, mayBeHinted: () => mayBeHinted(this.#parts, changed, needs) };
     if (this.#unsent?.takes(plan, share) === false) this.#send();
     const delivery = this.#unsent ?? new UnitDelivery(this.#parts, plan);
     this.#unsent = delivery;

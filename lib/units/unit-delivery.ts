@@ -23,7 +23,6 @@ import {
   Replication,
   type ReplicationParts,
 } from '../coordinator/writes/replication.ts';
-import type { Place } from '../records/place.ts';
 import { isSameSet } from '../ring/preference-list.ts';
 import type { Waiter } from '../storage/write-batch.ts';
 import { commitWith, type NumberedTaken } from './parcel-messages.ts';
@@ -44,6 +43,8 @@ export interface Share {
   readonly records: readonly UnitRecord[];
   /** What it has taken for its client, if that is all that it has done. */
   readonly parcel: NumberedTaken | undefined;
+  /** Whether hints for it count toward W. */
+  mayBeHinted(): boolean;
 }
 
 /** Units share a delivery up to so many bytes of keys, records and parcels. */
@@ -64,7 +65,7 @@ export class UnitDelivery implements Waiter {
   readonly #records = new Map<string, UnitRecord>();
   readonly #parcels: NumberedTaken[] = [];
   #bytes = 0;
-  #unitCount = 0;
+  readonly #shares: Share[] = [];
   /** Units whose commit at this node is not over, and one more until the start. */
   #ownLeft = 1;
   #hasOwnFailed = false;
@@ -91,7 +92,7 @@ export class UnitDelivery implements Waiter {
 
   /** Adds a unit, before the start. */
   add(share: Share): void {
-    this.#unitCount += 1;
+    this.#shares.push(share);
     this.#ownLeft += 1;
     this.#bytes += bytesOf(share);
     if (share.parcel !== undefined) this.#parcels.push(share.parcel);
@@ -181,8 +182,7 @@ export class UnitDelivery implements Waiter {
   #judge(): void {
     if (this.#apart !== undefined || !this.outcome.pending) return;
     if (this.#open + this.#holders.length >= this.#needed()) return;
-    const places = [...this.#records.values()].map(({ head }) => head.place);
-    if (this.#hasOwnFailed || !othersMayStandIn(this.#parts, places)) this.#fail();
+    if (this.#hasOwnFailed || !this.#shares.every(({ mayBeHinted }) => mayBeHinted())) this.#fail();
     else if (this.#open === 0) this.#goApart();
   }
 
@@ -209,7 +209,7 @@ export class UnitDelivery implements Waiter {
 
   #fail(): void {
     if (!this.outcome.pending) return;
-    this.#parts.counts.writesUncertain += this.#unitCount;
+    this.#parts.counts.writesUncertain += this.#shares.length;
     this.outcome.fail(this.uncertainty);
   }
 
@@ -236,13 +236,4 @@ function bytesOf({ records, parcel }: Share): number {
 /** What an owner would hold after both. */
 function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
   return { head, record: encodeRecord(merge(decodeRecord(earlier.record), decodeRecord(record))) };
-}
-
-/** Whether hints for these records count toward W. Those of elements do not: no read finds them. */
-export function othersMayStandIn(
-  { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
-  places: readonly Place[],
-): boolean {
-  const hasFallbacks = ({ slot }: Place): boolean => ring.fallbacksOf(slot).length > 0;
-  return !settings().strict && places.every((place) => !place.isElement && hasFallbacks(place));
 }

@@ -146,7 +146,7 @@ export interface UnitNeeds {
   readonly w?: number | undefined;
   /** The unit uses only elements that it names: the others need not be in memory. */
   readonly looksUp?: LookUp | undefined;
-  /** Whether what a key holds makes no difference to the unit: then one owner of it is enough. */
+  /** Whether what a key holds makes no difference to the unit (stand-ins.ts). */
   readonly ignores?: ((place: Place) => boolean) | undefined;
   /** Gets what the unit takes. Left out: that stays taken, whatever becomes of the answer. */
   readonly recipient?: Recipient | undefined;

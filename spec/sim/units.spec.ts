@@ -103,11 +103,32 @@ describe('a unit of work on strings while two of their three owners are down', (
     expect(await ring.run(gone[0] ?? 0, 'MGET', '{k}a', '{k}old')).to.eql(['1', '2']);
   });
 
+  it('is refused if it decides on two keys: owners that come back could undo a half', async () => {
+    await ring.run(left, 'MSET', '{k}ann', 5, '{k}bob', 5);
+    expect(await exec('DECR {k}ann', 'INCR {k}bob')).to.match(/^-UNAVAILABLE/);
+    const swap = ['WATCH {k}ann {k}bob', 'MSET {k}ann 4 {k}bob 6'];
+    expect(await exec(...swap)).to.match(/^-UNAVAILABLE/);
+    expect(await ring.run(left, 'MGET', '{k}ann', '{k}bob')).to.eql(['5', '5']);
+  });
+
+  it('is not refused for what other clients send beside it', async () => {
+    const answers = keys.map((key, at) => {
+      const connection = ring.connect(left);
+      void connection.send('MULTI');
+      void connection.send(...(at % 2 === 0 ? ['SET', `{k}${key}`, 1] : ['INCR', '{k}cold']));
+      return connection.send('EXEC');
+    });
+    for (const [at, answer] of (await ring.time.run(Promise.all(answers))).entries()) {
+      expect(`${answer}`, `client ${at}`).to.match(at % 2 === 0 ? /^\+OK/ : /^-UNAVAILABLE/);
+    }
+  });
+
   it('is refused as a whole if it reads what one owner alone knows, or a collection', async () => {
     const needingOwners = [
       ['INCR {k}cold'],
       ['GET {k}cold', 'SET {k}cold 2'],
       ['SET {k}cold 2 NX'],
+      ['SETEX {k}cold 0 2', 'INCR {k}cold'],
       ['SET {k}cold 2', 'MOVE {k}cold 1'],
       ['COPY {k}a {k}cold'],
       ['HSET {k}hash field 2'],

@@ -4,13 +4,13 @@
  */
 import { after, type Later } from '../../base/later.ts';
 import type { PeerRef } from '../../coordinator/common/coordinator.ts';
-import { NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
 import type { Unit } from '../../units/unit.ts';
 import type { Call } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteWrite } from '../key-notes.ts';
-import { ignoredBy } from '../overwrites.ts';
+import { Overwrites } from '../overwrites.ts';
 import type { QueuedCommand, Watched } from '../session.ts';
 import { runInside, untilTurnEnds, withFork, within } from '../together.ts';
 import { haveChanged } from '../versions.ts';
@@ -100,7 +100,8 @@ function execTogether(
   const keys = used.map((key) => ({ db, key }));
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
   const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
-  const ignores = ignoredBy(db, () => queue, watched);
+  const overwrites = new Overwrites(db, () => queue, watched);
+  const { ignores } = overwrites;
   const needs = { keys: [...watched, ...keys], r, w, looksUp, ignores, recipient: session };
   const run = (unit: Unit): Reply => {
     session.db = db;
@@ -108,9 +109,10 @@ function execTogether(
     return withFork(session, unit, () => {
       const inside = within(call, unit);
       if (unit.once(() => haveChanged(inside, watched))) return nullArray;
-      const runOne = ({ entry, args }: QueuedCommand): Reply => {
+      const runOne = (command: QueuedCommand): Reply => {
         unit.nextCommand();
-        const reply = runInside(inside, entry, args);
+        const reply = runInside(inside, command.entry, command.args);
+        if (reply instanceof ErrorReply) overwrites.failed(command, reply);
         return reply instanceof NoReply ? ok : reply;
       };
       return inTurn?.(runOne) ?? queue.map(runOne);

@@ -1,0 +1,46 @@
+/**
+ * What a unit of work may do while most owners of its keys are away (sloppy quorum).
+ *
+ * Owners that come back decide without the hints that wait for them. So a change that only hints
+ * hold may be replaced, as that of a single INCR may. A unit that has decided on two keys would be
+ * undone by half, and the sum of two accounts would change: it needs the owners themselves.
+ */
+import type { Parts } from '../coordinator/common/parts.ts';
+import type { Place } from '../records/place.ts';
+import type { Draft } from '../replica/draft.ts';
+import type { UnitNeeds } from './unit.ts';
+
+type StandInParts = Pick<Parts, 'ring' | 'settings'>;
+
+/** Whether hints for these changes count toward W. Those of elements do not: no read finds them. */
+export function mayBeHinted(
+  parts: StandInParts,
+  changed: readonly Draft[],
+  { ignores }: UnitNeeds,
+): boolean {
+  if (!changed.every(({ place }) => !place.isElement && hasStandIns(parts, place))) return false;
+  return changed.filter(({ place }) => ignores?.(place) !== true).length <= 1;
+}
+
+/** Whether fewer than R owners of the key are there. */
+export function lacksOwners({ ring, settings }: StandInParts, { db, slot }: Place): boolean {
+  return ring.countUp(ring.ownersOf(slot)) < settings().quorum(db).r;
+}
+
+/** The most answers that one of these units asks for; fewer if they only overwrite the key. */
+export function answersFor(
+  parts: StandInParts,
+  place: Place,
+  units: readonly { readonly needs: UnitNeeds }[],
+): number {
+  const { ring, settings } = parts;
+  const usual = settings().quorum(place.db).r;
+  const r = units.reduce((most, { needs }) => Math.max(most, needs.r ?? usual), 1);
+  const up = ring.countUp(ring.ownersOf(place.slot));
+  if (up >= r || !hasStandIns(parts, place)) return r;
+  return units.every(({ needs }) => needs.ignores?.(place)) ? up : r;
+}
+
+function hasStandIns({ ring, settings }: StandInParts, { slot }: Place): boolean {
+  return !settings().strict && ring.fallbacksOf(slot).length > 0;
+}
