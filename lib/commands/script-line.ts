@@ -21,9 +21,10 @@ const waitingBytesMax = 1024 * 1024;
 
 /**
  * Refusals of a whole unit for what one of its scripts has done: it has used a key of other owners,
- * or was ended after it had emptied a database. Unlike other errors they leave nothing.
+ * names another one in each run, or was ended after it had emptied a database. Unlike other errors
+ * they leave nothing.
  */
-const ofOne = /^CROSSSLOT |stack overflow|not enough memory|has changed nothing/;
+const ofOne = /^CROSSSLOT |^TRYAGAIN |stack overflow|not enough memory|has changed nothing/;
 
 interface Kind {
   /** Runs a script in a unit that has begun. */

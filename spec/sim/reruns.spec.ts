@@ -191,13 +191,14 @@ describe('a script that removes the first field of a hash, and then needs anothe
 });
 
 describe('a script that names another key in each run', () => {
-  it('is ended, and has changed nothing', async () => {
+  it('is ended, has changed nothing, and takes no other script of its pipeline along', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).found();
     await ring.run(0, 'SET', 'lock', 1, 'PX', 10_000_000);
     const source = `redis.call('INCR', KEYS[1])
       return redis.call('INCR', 'at:' .. redis.call('PTTL', KEYS[1]))`;
-    expect(await ring.run(0, 'EVAL', source, 1, 'lock')).to.match(/^-TRYAGAIN /);
+    const counts = ['EVAL', "return redis.call('INCR', KEYS[1])", 1, 'lock'];
+    const answers = await pipeline(ring, 0, [counts, counts, ['EVAL', source, 1, 'lock'], counts]);
+    expect(answers.join()).to.match(/^2,3,-TRYAGAIN .*,4$/);
     expect(await ring.run(0, 'KEYS', '*')).to.deep.equal(['lock']);
-    expect(await ring.run(0, 'GET', 'lock')).to.equal('1');
   });
 });
