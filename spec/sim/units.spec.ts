@@ -141,3 +141,19 @@ describe('a unit of work on strings while two of their three owners are down', (
     }
   });
 });
+
+describe('a transaction of which another node runs a part', () => {
+  it('is shown by MONITOR in its order, each command with its database', async () => {
+    const ring = await new SimRing(86, { nodes: 5 }).found();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'key')) as readonly string[];
+    const node = ring.present.find((at) => !owners.includes(`n${at + 1}`)) ?? 0;
+    const monitor = ring.connect(node);
+    await ring.time.run(monitor.send('MONITOR'));
+    const client = ring.connect(node);
+    const lines = ['MULTI', 'CLIENT ID', 'SELECT 1', 'SET key 1', 'SELECT 0', 'EXEC'];
+    await ring.time.run(Promise.all(lines.map((line) => client.send(...line.split(' ')))));
+    const shown = ring.at(node).messagesTo(monitor.session);
+    const brief = shown.map((line) => /\[(\d+) .*?\] "(\w+)"/.exec(`${line}`)?.slice(1).join(' '));
+    expect(brief).to.eql(['0 MULTI', '0 CLIENT', '1 SELECT', '1 SET', '0 SELECT', '0 EXEC']);
+  });
+});

@@ -47,7 +47,7 @@ function setsTermsForRing(queue: readonly QueuedCommand[]): boolean {
 
 /** What speaks of this node or this connection runs here, once the peer has run the rest. */
 async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch): Promise<Reply> {
-  const reply = await delegateAll(call, peer, watched, queue.filter(isOfRing));
+  const reply = await send(call, peer, watched, queue.filter(isOfRing));
   if (!Array.isArray(reply)) return reply;
   const theirs: IterableIterator<Reply> = reply.values();
   const here = { ...call, batched: true };
@@ -56,6 +56,7 @@ async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch
     const { entry, args } = command;
     const answer = isOfRing(command) ? (theirs.next().value ?? null) : await entry.run(here, args);
     if (entry.fullName === 'select') await entry.runUncounted(here, args);
+    if (call.diagnostics.isMonitored && isOfRing(command)) call.diagnostics.show(entry, call, args);
     replies.push(answer instanceof NoReply ? ok : answer);
   }
   return replies;
@@ -67,8 +68,7 @@ function delegateAll(
   watched: readonly Watched[],
   queue: readonly QueuedCommand[],
 ): Later<Reply> {
-  noteWrites(call, queue);
-  const reply = delegate(call, peer, { watched, commands: queue.map(({ args }) => args) });
+  const reply = send(call, peer, watched, queue);
   if (!call.diagnostics.isMonitored) return reply;
   return after(reply, (answers) => {
     const hasRun = Array.isArray(answers);
@@ -151,9 +151,15 @@ function execApart(
     : delegateAll(call, place, watched, queue);
 }
 
-function noteWrites(call: Call, queue: readonly QueuedCommand[]): void {
+function send(
+  call: Call,
+  peer: PeerRef,
+  watched: readonly Watched[],
+  queue: readonly QueuedCommand[],
+): Later<Reply> {
   for (const { entry, args } of queue) {
     if (!entry.mayWrite) continue;
     for (const key of entry.keysOf(args)) noteWrite(call, call.session.db, key);
   }
+  return delegate(call, peer, { watched, commands: queue.map(({ args }) => args) });
 }
