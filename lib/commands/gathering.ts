@@ -17,6 +17,7 @@ import {
 } from '../protocol/reply.ts';
 import type { KeyElements } from '../units/key-elements.ts';
 import type { Call } from './command.ts';
+import { onlyAsUnit } from './together.ts';
 
 /** What is asked of a set or a sorted set that is only read, wherever its members come from. */
 export type Members = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
@@ -48,12 +49,13 @@ export async function gathered(
   const sources = await Promise.all(keys.map((key) => measured(call, key, kinds)));
   const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
   assert(leader !== undefined, 'there is a source');
-  const leading = await whole(call, leader.key, kinds);
+  const fetch = ({ key, size }: Source) => (size === 0 ? new Elements() : whole(call, key, kinds));
+  const leading = await fetch(leader);
   return Promise.all(
     sources.map((source) => {
       if (source === leader) return leading;
       const isLarge = source.size > largerBy * leading.size;
-      return isLarge ? among(call, source, leading) : whole(call, source.key, kinds);
+      return isLarge ? among(call, source, leading) : fetch(source);
     }),
   );
 }
@@ -61,22 +63,22 @@ export async function gathered(
 async function measured(call: Call, key: Buffer, kinds: Sources): Promise<Source> {
   if (kinds !== 'sets') {
     try {
-      return { key, size: Number(await ask(call, 'zcard', [key])), asks: 'zmscore' };
+      return { key, size: Number(await ask(call, 'zcard', key)), asks: 'zmscore' };
     } catch (error) {
       if (!(error instanceof RedisError && error.message === wrongType)) throw error;
     }
   }
-  return { key, size: Number(await ask(call, 'scard', [key])), asks: 'smismember' };
+  return { key, size: Number(await ask(call, 'scard', key)), asks: 'smismember' };
 }
 
 async function whole(call: Call, key: Buffer, kinds: Sources): Promise<Members> {
   const members = new Elements();
   if (kinds === 'sets') {
-    const { items } = (await ask(call, 'sunion', [key])) as SetReply;
+    const { items } = (await ask(call, 'sunion', key)) as SetReply;
     for (const name of items) members.set(textOf(name), '');
   } else {
     const words = [Buffer.from('1'), key, Buffer.from('WITHSCORES')];
-    const { entries } = (await ask(call, 'zunion', words)) as PairsReply;
+    const { entries } = (await ask(call, 'zunion', key, words)) as PairsReply;
     for (const [name, score] of entries) members.set(textOf(name), valueIn(score) ?? '');
   }
   return members;
@@ -88,7 +90,8 @@ async function among(call: Call, { key, size, asks }: Source, leading: Members):
   const names = Array.from(leading, ({ name }) => name);
   for (let from = 0; from < names.length; from += pageMax) {
     const page = names.slice(from, from + pageMax);
-    const answers = (await ask(call, asks, [key, ...page.map(fromMapKey)])) as readonly Reply[];
+    const words = [key, ...page.map(fromMapKey)];
+    const answers = (await ask(call, asks, key, words)) as readonly Reply[];
     for (const [at, name] of page.entries()) {
       const value = valueIn(answers[at]);
       if (value !== undefined) found.set(name, value);
@@ -102,10 +105,11 @@ async function among(call: Call, { key, size, asks }: Source, leading: Members):
   };
 }
 
-async function ask(call: Call, name: string, words: readonly Buffer[]): Promise<Reply> {
+/** Runs a command on one key at an owner of it, and is refused if there is none. */
+async function ask(call: Call, name: string, key: Buffer, words = [key]): Promise<Reply> {
   const handler = call.ownNames.named(name)?.row.handler;
   assert(handler !== undefined, `the table has ${name}`);
-  return await handler(call, [Buffer.from(name), ...words]);
+  return await onlyAsUnit(handler, () => [key])(call, [Buffer.from(name), ...words]);
 }
 
 /** A member in an answer, which may come from another node. */

@@ -67,6 +67,18 @@ describe('keys that no node owns all of', () => {
     }
   });
 
+  it('are read for a connection that tracks contexts, through each node', async () => {
+    for (const node of ring.present) {
+      const connection = ring.connect(node);
+      void connection.send('DYN.CONTEXT', 'TRACK', 'ON');
+      const lines = ['SINTER cart:set', 'SUNION cart:set', 'ZUNION 1 cart:set'];
+      const answers = lines.map((line) => connection.send(...line.split(' ')));
+      for (const answer of await ring.time.run(Promise.all(answers))) {
+        expect(answer, `n${node + 1}`).to.have.members(['all', 'own0']);
+      }
+    }
+  });
+
   it('are combined into another key', async () => {
     for (let at = 0; at < 7; at += 1) {
       const [set, board] = [`set${at}`, `board${at}`];
@@ -218,6 +230,19 @@ describe('a transaction with commands that name no key, at a node that owns none
       const sent = lines.split(',').map((line) => client.send(...line.split(' ')));
       const answers = await ring.time.run(Promise.all(sent));
       expect(answers.slice(-3)).to.deep.equal([['+OK', '+OK', '+OK', '+OK', 'x', 1], 'v', 'me']);
+    }
+  });
+});
+
+describe('a set whose owners are all down', () => {
+  it('is refused as a source', async () => {
+    const ring = await new SimRing(63, { nodes: 5 }).found();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'gone')) as readonly string[];
+    const isOwner = (node: number): boolean => owners.includes(`n${node + 1}`);
+    const [other = 0] = ring.present.filter((node) => !isOwner(node));
+    for (const node of ring.present.filter(isOwner)) await ring.time.run(ring.stop(node));
+    for (const line of ['SUNION gone', 'SUNIONSTORE to gone', 'ZUNION 1 gone', 'SDIFF gone']) {
+      expect(await ring.run(other, ...line.split(' ')), line).to.match(/^-UNAVAILABLE/);
     }
   });
 });
