@@ -140,7 +140,8 @@ async function waitFor(
         taken = command.takenFrom?.(reply, args);
         return reply;
       }
-      if (reply !== undefined) wait.goOn(wasCalled);
+      // Of several keys each has been tried by itself, so nothing is left that others could get.
+      if (reply !== undefined || command.keysOf(args).length > 1) wait.goOn(wasCalled);
       else if (wasCalled) wait.standAside();
       wasCalled = false;
       const soon = reply === undefined && ports.system.timers.after(againMs, () => next.settle());

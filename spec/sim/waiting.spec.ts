@@ -99,6 +99,18 @@ describe('a key of which most owners are down', () => {
     expect(await ring.run(1, 'BLPOP', sound, lacking, 1)).to.deep.equal([sound, 'b']);
   });
 
+  it('does not cost a client its place in the line of another key', async () => {
+    const oldest = ring.connect(0).send('BLPOP', sound, lacking, 2);
+    await ring.time.advance(100);
+    const quicker = ring.connect(1);
+    void quicker.send('RPUSH', sound, 'a');
+    expect(await ring.time.run(quicker.send('LPOP', sound))).to.equal('a');
+    void ring.connect(1).send('BLPOP', sound, 0);
+    await ring.time.advance(50);
+    await ring.run(0, 'RPUSH', sound, 'c');
+    expect(await ring.time.run(oldest)).to.deep.equal([sound, 'c']);
+  });
+
   it('as the target of a move holds up no other client, and is used once they are back', async () => {
     const moves = [0, 1].map((at) => ring.connect(at).send('BRPOPLPUSH', sound, lacking, 0));
     await ring.time.advance(100);
