@@ -21,7 +21,7 @@ import { Borrower, type Loan, type LoanPorts } from './loans.ts';
 import type { Parcels } from './parcels.ts';
 import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
 import { type Claim, SlotTurns, type Turn } from './slot-turns.ts';
-import { answersFor, lacksOwners } from './stand-ins.ts';
+import { answersFor } from './stand-ins.ts';
 import type { Key, Unit, UnitNeeds, Units } from './unit.ts';
 import { awaitsNewcomers, type CommitParts, type Life, UnitCommits } from './unit-commits.ts';
 import { type Deadline, deadlineOf, late } from './unit-deadline.ts';
@@ -63,6 +63,8 @@ interface Waiting extends Turn {
   readonly known: readonly Place[];
   readonly needs: UnitNeeds;
   readonly life: Life;
+  /** A read that it shared with others has failed. */
+  isAlone: boolean;
   run(basis: Basis): void;
 }
 
@@ -198,6 +200,7 @@ export class RingUnits implements Units {
           sinceMs: system.clock.monotonicMs(),
           needs,
           life,
+          isAlone: false,
           run,
           fail,
           isAgain: wasRun,
@@ -231,17 +234,17 @@ export class RingUnits implements Units {
     return clock.tick(system.clock.wallMs());
   }
 
-  /** Where owners are missing each runs by itself, or a key that cannot be read would fail all. */
+  /** Those that may share a read run together, the others one by one. */
   #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
-    const [first] = all;
-    const place = all.length > 1 ? first?.places[0] : undefined;
-    if (!first || !place || !lacksOwners(this.#parts, place)) return this.#serve(all, has);
+    const aloneAt = all.findIndex(({ isAlone }) => isAlone);
+    if (aloneAt < 0) return this.#serve(all, has);
+    const some = all.slice(0, Math.max(1, aloneAt));
     const failed = (error: unknown): readonly Waiting[] => {
-      first.fail(error);
+      for (const one of some) one.fail(error);
       return [];
     };
-    const left = this.#serve([first], has).catch(failed);
-    return left.then((some) => [...some, ...all.slice(1)]);
+    const left = this.#serve(some, has).catch(failed);
+    return left.then((first) => [...first, ...all.slice(some.length)]);
   }
 
   /** Runs units together, on what a quorum holds of all their keys. */
@@ -273,6 +276,11 @@ export class RingUnits implements Units {
         return count;
       });
       return waiting.slice(served?.answer ?? 0);
+    } catch (error) {
+      if (waiting.length === 1 || !(error instanceof RedisError)) throw error;
+      // None has run, and the key that cannot be read may be that of one of them alone.
+      for (const one of waiting) one.isAlone = true;
+      return waiting;
     } finally {
       giveBack();
     }

@@ -22,11 +22,6 @@ export function mayBeHinted(
   return changed.filter(({ place }) => ignores?.(place) !== true).length <= 1;
 }
 
-/** Whether fewer than R owners of the key are there. */
-export function lacksOwners({ ring, settings }: StandInParts, { db, slot }: Place): boolean {
-  return ring.countUp(ring.ownersOf(slot)) < settings().quorum(db).r;
-}
-
 /** The most answers that one of these units asks for; fewer if they only overwrite the key. */
 export function answersFor(
   parts: StandInParts,

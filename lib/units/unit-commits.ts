@@ -96,7 +96,7 @@ export class UnitCommits {
       .filter(({ showsUnheld }) => showsUnheld)
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
-    if (first !== undefined) this.#refuseUnlessPossible(first, changed, terms.needs);
+    this.#refuseUnlessPossible(changed, terms.needs);
     const write = () => ({
       flushed: this.#flush(flushes, terms.life),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
@@ -127,18 +127,25 @@ export class UnitCommits {
   }
 
   /** Call it while nothing has happened yet. */
-  #refuseUnlessPossible({ place }: Draft, changed: Outcome['changed'], needs: UnitNeeds): void {
+  #refuseUnlessPossible(changed: Outcome['changed'], needs: UnitNeeds): void {
     const { ring, counts } = this.#parts;
-    const owners = ring.ownersOf(place.slot);
-    const wanted = this.#wantedFor(place, needs.w);
-    const needed = Math.min(wanted, owners.length);
-    const reachable = ring.countTaking(owners);
-    if (reachable >= needed && this.#isAtRest(owners)) return;
-    if (reachable < needed && !mayBeHinted(this.#parts, changed, needs)) {
-      counts.writeFailures += 1;
-      throw tooFew(needed, reachable);
+    let checkedSlot = -1;
+    let isHintable: boolean | undefined;
+    for (const { place } of changed) {
+      if (place.slot === checkedSlot) continue;
+      checkedSlot = place.slot;
+      const owners = ring.ownersOf(place.slot);
+      const wanted = this.#wantedFor(place, needs.w);
+      const needed = Math.min(wanted, owners.length);
+      const reachable = ring.countTaking(owners);
+      if (reachable >= needed && this.#isAtRest(owners)) continue;
+      isHintable ??= mayBeHinted(this.#parts, changed, needs);
+      if (reachable < needed && !isHintable) {
+        counts.writeFailures += 1;
+        throw tooFew(needed, reachable);
+      }
+      if (this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
     }
-    if (this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
   }
 
   #wantedFor({ db }: Place, w: number | undefined): number {
@@ -185,7 +192,7 @@ export class UnitCommits {
     if (isParcel && this.#comesTooLate(life)) throw late();
     const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
     life.parcel = parcel?.sent;
-    if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, life);
+    if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, terms);
     const plan = { loan, owners, w: wanted };
     const share = { records, parcel, mayBeHinted: () => mayBeHinted(this.#parts, changed, needs) };
     if (this.#unsent?.takes(plan, share) === false) this.#send();
@@ -236,9 +243,12 @@ export class UnitCommits {
    * While the owners change, or where the keys have different ones: record by record. What it has
    * taken is kept by this node alone, in its storage too.
    */
-  #commitApart(changed: Outcome['changed'], w: number, life: Life): Later<void> {
+  #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): Later<void> {
     const { ring, replica } = this.#parts;
-    const needs = { w, examine: false, ownShare: ring.self };
+    const { life } = terms;
+    // New owners may not be up yet.
+    const isStrict = ring.layouts.length === 1 && !mayBeHinted(this.#parts, changed, terms.needs);
+    const needs = { w, examine: false, ownShare: ring.self, isStrict };
     this.#send();
     const deliveries = changed.map(({ place, record }) =>
       Replication.start(this.#parts, place, record, needs),

@@ -111,6 +111,36 @@ describe('a unit of work on strings while two of their three owners are down', (
     expect(await ring.run(left, 'MGET', '{k}ann', '{k}bob')).to.eql(['5', '5']);
   });
 
+  /** A key that has enough owners, and on which the same node decides. */
+  const soundKey = async (): Promise<string> => {
+    for (let at = 0; ; at += 1) {
+      const names = (await ring.run(left, 'DYN.RING', 'OWNERS', `k${at}`)) as readonly string[];
+      const up = names.filter((name) => !gone.includes(Number(name.slice(1)) - 1));
+      if (up.length > 1 && up[0] === `n${left + 1}`) return `k${at}`;
+    }
+  };
+
+  it('is refused, too, if the first of two keys has its owners', async () => {
+    const sound = await soundKey();
+    await ring.run(left, 'SET', '{k}bob', 5);
+    expect(await exec(`DECR ${sound}`, 'INCR {k}bob')).to.match(/^-UNAVAILABLE/);
+    expect(await ring.run(left, 'MGET', sound, '{k}bob')).to.eql([null, '5']);
+  });
+
+  it('fails no unit on another key that has waited with it', async () => {
+    const sound = await soundKey();
+    const answers = keys.map((_, at) => {
+      const connection = ring.connect(left);
+      void connection.send('MULTI');
+      void connection.send('LLEN', sound);
+      if (at % 5 === 4) void connection.send('LLEN', '{k}list');
+      return connection.send('EXEC');
+    });
+    for (const [at, answer] of (await ring.time.run(Promise.all(answers))).entries()) {
+      expect(`${answer}`, `client ${at}`).to.match(at % 5 === 4 ? /^-UNAVAILABLE/ : /^0$/);
+    }
+  });
+
   it('is not refused for what other clients send beside it', async () => {
     const answers = keys.map((key, at) => {
       const connection = ring.connect(left);

@@ -43,6 +43,8 @@ export interface ReplicationNeeds {
   readonly examine: boolean;
   /** Whose share this node's own commit is: its own, or as a fallback that of an owner. */
   readonly ownShare: number;
+  /** No other node stands in for an owner, as under `quorum-strict`. */
+  readonly isStrict?: boolean;
 }
 
 /** What has been done for a write before. */
@@ -95,6 +97,7 @@ export class Replication implements Delivery, Waiting {
   #hintCounted = false;
   /** Whose share this node's own commit is. */
   readonly #ownShare: number;
+  readonly #isStrict: boolean;
   readonly #startedAtMs: number;
   #secondLook: Wait | undefined;
 
@@ -120,6 +123,7 @@ export class Replication implements Delivery, Waiting {
   ) {
     this.#parts = parts;
     this.#ownShare = needs.ownShare;
+    this.#isStrict = needs.isStrict === true;
     this.#place = place;
     const sets = parts.ring.ownerSets(place.slot);
     this.#core = new PutCore(needs.w, sets);
@@ -289,7 +293,7 @@ export class Replication implements Delivery, Waiting {
   /** A coordinator that is a fallback itself is one of those asked already. */
   #nextFallback(owner: number): number | undefined {
     const { ring, settings } = this.#parts;
-    if (settings().strict) return undefined;
+    if (this.#isStrict || settings().strict) return undefined;
     return ring
       .standInsOf(this.#place.slot, owner)
       .find((member) => !this.#fallbacks.includes(member) && ring.verdict(member) === 'up');
