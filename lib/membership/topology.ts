@@ -195,7 +195,8 @@ export class Topology {
       return this.#adopting.then(() => this.adopt(layout, members));
     }
     const isNext = layout.version === this.newest.version + 1;
-    const held = new Set(isNext ? this.#held() : []);
+    // With fewer owners, all that hold a write may be gone: those that stay fill themselves too.
+    const held = new Set(isNext && layout.n >= this.newest.n ? this.#held() : []);
     const pending = partitionsOwned(layout, this.selfId).filter((one) => !held.has(one));
     const isBefore = ({ version }: Layout): boolean => version < layout.version;
     const adopting = this.#saveFirst(

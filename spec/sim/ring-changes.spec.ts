@@ -119,6 +119,27 @@ describe('a simulated ring that is changed', () => {
     await settled(ring, 2);
   });
 
+  it('shrinks to a node that has missed writes, and that one has them first', async () => {
+    const directives = { 'hint-quota-bytes': '0', partitions: '8' };
+    const ring = await new SimRing(31, { nodes: 3, directives }).found();
+    const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
+    await ring.time.run(ring.stop(2));
+    for (const key of keys) await ring.run(0, 'INCRBY', key, 100);
+    await ring.time.run(ring.start(2));
+    for (const [node, name] of ['n1', 'n2'].entries()) {
+      const leaves = async () => (await ring.run(node, 'DYN.RING', 'LEAVE', name)) === '+OK';
+      await ring.until(leaves, changedMsMax, `${name} begins to leave`);
+      const isOut = async (): Promise<boolean> => {
+        const { version, transition } = await statusOf(ring, 2);
+        return version === node + 2 && transition === 0;
+      };
+      await ring.until(isOut, changedMsMax, `${name} owns nothing`);
+      ring.crash(node, 'power');
+    }
+    await ring.time.advance(2000);
+    for (const key of keys) expect(await ring.run(2, 'INCR', key), key).to.equal(101);
+  });
+
   it('grows from one node to three, which then survive its death', async () => {
     const ring = await new SimRing(23, { nodes: 1, machines: 3 }).found();
     for (let at = 0; at < 50; at += 1) {
