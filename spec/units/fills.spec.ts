@@ -168,6 +168,15 @@ describe('a collection that was stored in crates', () => {
     expect(carts.rig.store.records).to.equal(1);
   });
 
+  it('that never came in force is removed after a crash, also from a key that lives', async () => {
+    await carts.set('own', '1');
+    await carts.prepare(many(9000));
+    await carts.rig.crash('process');
+    await carts.rig.time.advance(2.5 * hourMs);
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.equal(2);
+  });
+
   it('shows what a map would, whatever happens to it', async () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd');
     const fields = fc.dictionary(name, fc.constantFrom('1', '2'), { minKeys: 1 });

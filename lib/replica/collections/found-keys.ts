@@ -36,7 +36,7 @@ export class FoundKeys {
     const isNext = element.hash32 === this.#last.hash32 && element.slot === this.#last.slot;
     const before = isNext ? this.#elements : 0;
     this.#elements = before + (crate ? cratedMin : 1);
-    if (crate && !isNext) this.onCrate(headPlaceOf(element));
+    if (crate) this.onCrate(headPlaceOf(element));
     this.#last = element;
     if (before < largeMin && this.#elements >= largeMin) this.onLarge(headPlaceOf(element));
     const head = this.#head;
