@@ -57,10 +57,10 @@ export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
   return peekWinner(before, recordStart(before), winnerView).order === order;
 }
 
-/** Whether the row of a key has seen all that the row of an element has. */
-export function covers(head: Buffer, element: Buffer): boolean {
+/** Whether the row of a key has seen all that the row of an element has since this flush. */
+export function covers(head: Buffer, element: Buffer, flushStamp: Stamp = 0): boolean {
   const vv = versionVectorIn(head);
-  return versionVectorIn(element).every((dot) => covered(vv, dot));
+  return versionVectorIn(element).every((dot) => dot.stamp <= flushStamp || covered(vv, dot));
 }
 
 /** Whether the key has come to cover writes other than the one that it shows. */

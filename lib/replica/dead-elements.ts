@@ -9,7 +9,7 @@
  */
 import { StoreError } from '../base/errors.ts';
 import type { Later } from '../base/later.ts';
-import type { VersionVector } from '../causal/record.ts';
+import type { Stamp, VersionVector } from '../causal/record.ts';
 import { wallMsOf } from '../causal/stamp-clock.ts';
 import { join, nothingSeen } from '../causal/version-vector.ts';
 import { isNamed } from '../records/fills.ts';
@@ -196,7 +196,10 @@ export class DeadElements {
     const row = this.#replica.rows.find(head);
     if (row === undefined || row.length === 0) return page;
     if (isDead(row, this.#system.clock.wallMs())) return page;
-    return page.filter(({ key, value }) => !this.#store.sound(key, value) || covers(row, value));
+    const flushStamp = this.#replica.flushed.of(head.db);
+    return page.filter(
+      ({ key, value }) => !this.#store.sound(key, value) || covers(row, value, flushStamp),
+    );
   }
 
   /**
@@ -224,7 +227,8 @@ export class DeadElements {
       const { gone, done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
         const row = find(head);
         const endsAll = this.#isAlone() && row !== undefined && isDead(row, nowMs);
-        return places.filter((place) => isOver(row, place, find(place), endsAll));
+        const terms = { endsAll, flushStamp: this.#replica.flushed.of(head.db) };
+        return places.filter((place) => isOver(row, place, find(place), terms));
       });
       await done;
       this.removed += gone;
@@ -264,10 +268,10 @@ function isOver(
   head: Buffer | undefined,
   { storageKey }: Place,
   element: Buffer | undefined,
-  endsAll: boolean,
+  { endsAll, flushStamp }: { readonly endsAll: boolean; readonly flushStamp: Stamp },
 ): boolean {
   if (element === undefined || head === undefined) return element === undefined;
   const isAhead = isCrate(storageKey) && !isNamed(fillsOf(head), storageKey);
   if (!isAhead && endsAll && collectionIn(head) !== 0) return true;
-  return covers(head, element);
+  return covers(head, element, flushStamp);
 }

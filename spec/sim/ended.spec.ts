@@ -87,3 +87,24 @@ describe('a hash whose time is over', () => {
     }
   });
 });
+
+describe('a hash that was flushed, made anew and deleted while an owner was away', () => {
+  it('leaves no rows, although that one merges it with what it had before the flush', async () => {
+    const ring = await new SimRing(95, { nodes: 3 }).found();
+    const keys = Array.from({ length: 200 }, (_, at) => `hash${at}`);
+    const forAll = (name: string, ...words: readonly string[]): Promise<unknown> =>
+      ring.time.run(Promise.all(keys.map((key) => ring.connect(0).send(name, key, ...words))));
+    await forAll('HSET', ...[...'fghijklm'].flatMap((field) => [field, 'old']));
+    await ring.time.advance(1500);
+    await ring.time.run(ring.stop(2));
+    await ring.run(0, 'FLUSHALL');
+    await ring.time.advance(10_000);
+    await forAll('HSET', 'f', 'new');
+    await forAll('DEL');
+    await ring.time.run(ring.start(2));
+    await ring.time.advance(10 * 60_000);
+    for (const node of ring.present) {
+      expect((await ring.info(node)).get('records'), `n${node + 1}`).to.equal('0');
+    }
+  });
+});
