@@ -110,10 +110,8 @@ export class Layouts {
         const { host } = this.#ring.at(node);
         const oldest = this.#oldest.get(host) ?? 0;
         const layouts = this.tableOf(node)?.layouts ?? [];
-        const isInForce = ({ version }: Layout): boolean => {
-          const handedAtMs = this.#handedAtMs.get(`${host} ${version}`) ?? 0;
-          return version >= oldest && this.#ring.time.nowMs > handedAtMs + syncedWithinMs;
-        };
+        const isInForce = (layout: Layout): boolean =>
+          layout.version >= oldest && this.#isSynced(node, layout);
         return [host, layouts.filter(isInForce)];
       }),
     );
@@ -139,10 +137,19 @@ export class Layouts {
     return [...nodes];
   }
 
-  /** Whether it is any of the node's business, in a layout that it uses itself. */
+  #isSynced(node: number, { version }: Layout): boolean {
+    const handedAtMs = this.#handedAtMs.get(`${this.#ring.at(node).host} ${version}`) ?? 0;
+    return this.#ring.time.nowMs > handedAtMs + syncedWithinMs;
+  }
+
+  /**
+   * Whether it is any of the node's business, in a layout that it uses itself. The next one it uses
+   * once that is synced: the same batch may drop what it fills anew afterwards.
+   */
   isOwner(node: number, key: string): boolean {
     const layouts = this.#settled ? [this.#settled] : (this.tableOf(node)?.layouts ?? []);
-    return layouts.some((layout) => this.ownersIn(layout, key).includes(node));
+    const used = layouts.filter((layout, at) => at === 0 || this.#isSynced(node, layout));
+    return used.some((layout) => this.ownersIn(layout, key).includes(node));
   }
 
   /** Whether any layout that was ever adopted is so. */
