@@ -187,14 +187,15 @@ export class Topology {
 
   /**
    * Adopts a layout; writes go to it once this settles. An active or older one counts as adopted
-   * already. A node that has missed layouts may skip some.
+   * already. A node that has missed layouts may skip some. `isOnly`: the others have retired all
+   * before it, whose owners may be gone.
    */
-  adopt(layout: Layout, members: readonly Member[]): Later<void> {
+  adopt(layout: Layout, members: readonly Member[], isOnly = false): Later<void> {
     if (layout.version <= this.newest.version) return undefined;
     if (this.#adopting !== undefined) {
-      return this.#adopting.then(() => this.adopt(layout, members));
+      return this.#adopting.then(() => this.adopt(layout, members, isOnly));
     }
-    const isNext = layout.version === this.newest.version + 1;
+    const isNext = !isOnly && layout.version === this.newest.version + 1;
     // With fewer owners, all that hold a write may be gone: those that stay fill themselves too.
     const held = new Set(isNext && layout.n >= this.newest.n ? this.#held() : []);
     const pending = partitionsOwned(layout, this.selfId).filter((one) => !held.has(one));
@@ -231,7 +232,8 @@ export class Topology {
   take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): Later<void> {
     const next = layouts.find(({ version }) => version > this.newest.version);
     if (next !== undefined) {
-      return after(this.adopt(next, members), () => this.take({ layouts, members }));
+      const adopted = this.adopt(next, members, next === layouts[0]);
+      return after(adopted, () => this.take({ layouts, members }));
     }
     const theirOldest = layouts[0]?.version ?? 0;
     if (theirOldest > this.oldest.version && theirOldest <= this.reading.version) {

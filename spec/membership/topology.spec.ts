@@ -305,12 +305,19 @@ describe('the layouts of a node', () => {
   it('are taken one after the other from a peer that is two ahead', async () => {
     const third = nextLayout(second, [candidate(4)], n);
     const members = membersOf(third);
-    await time.run(node.topology.take({ layouts: [second, third], members }));
+    await time.run(node.topology.take({ layouts: [first, second, third], members }));
     expect(node.versions).to.deep.equal([1, 2, 3]);
     expect(node.topology.reading.version).to.equal(1);
     const held = new Set(partitionsOwned(first, self));
     const lacking = partitionsOwned(third, self).filter((one) => !held.has(one));
     expect(node.topology.pending).to.deep.equal(lacking);
+  });
+
+  it('skip one that the peer has retired, as on a restored disk, and all is filled', async () => {
+    await time.run(node.topology.take({ layouts: [second], members: membersOf(second) }));
+    expect(node.versions).to.deep.equal([2]);
+    expect(node.topology.pending).to.deep.equal(partitionsOwned(second, self));
+    expect(node.topology.isRefilling).to.equal(true);
   });
 
   it('are retired by what a peer says that has heard of all', async () => {
