@@ -51,9 +51,11 @@ export class DiskMemory {
       note(known, synced, nowMs);
       return true;
     }
-    const before = isRefilling ? 0 : (known?.settled ?? 0);
-    if (opened < before) return known?.isGone !== true;
-    this.#peers.set(peer, { nonce, opened, settled: before, marks: [], isGone: false });
+    const before = known?.settled ?? 0;
+    if (opened < before && !isRefilling) return known?.isGone !== true;
+    // A disk that is being filled anew counts on from its copy, which must not be taken again.
+    const settled = Math.min(before, opened + 1);
+    this.#peers.set(peer, { nonce, opened, settled, marks: [], isGone: false });
     return true;
   }
 

@@ -38,6 +38,19 @@ describe('the memory of disks', () => {
     );
   });
 
+  it('refuses the same copy again right after its node has filled itself', () => {
+    const memory = new DiskMemory();
+    const opened = live(memory, 1, 0, 0, 10 * minuteMs) / 2;
+    memory.gone(peer);
+    memory.accepts(peer, { nonce: 2, opened, synced: 0 }, true, 11 * minuteMs);
+    memory.accepts(peer, { nonce: 2, opened, synced: opened + 9 }, false, 11 * minuteMs + 100);
+    memory.gone(peer);
+    const nowMs = 11 * minuteMs + 200;
+    expect(memory.accepts(peer, { nonce: 3, opened, synced: 0 }, false, nowMs)).to.equal(false);
+    const filled = { nonce: 4, opened: opened + 9, synced: 0 };
+    expect(memory.accepts(peer, filled, false, nowMs)).to.equal(true);
+  });
+
   it('knows what a process began with from when that has synced anything', () => {
     for (const synced of [0, 1001]) {
       const memory = new DiskMemory();
