@@ -6,6 +6,7 @@
 import { assert } from '../base/assert.ts';
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
+import type { Later } from '../base/later.ts';
 import { Elements } from '../collections/elements.ts';
 import { valueOfScore } from '../collections/scores.ts';
 import {
@@ -31,6 +32,8 @@ export type Sources = 'sets' | 'sets or sorted sets';
 const largerBy = 4;
 /** Members that are asked for at a time. */
 const pageMax = 1000;
+/** More would wait at their owners for longer than a request may. */
+const sourcesAtOnce = 100;
 
 interface Source {
   readonly key: Buffer;
@@ -45,19 +48,25 @@ export async function gathered(
   algebra: Algebra,
   kinds: Sources,
 ): Promise<readonly Members[]> {
-  if (algebra === 'union') return Promise.all(keys.map((key) => whole(call, key, kinds)));
-  const sources = await Promise.all(keys.map((key) => measured(call, key, kinds)));
+  if (algebra === 'union') return inSlices(keys, (key) => whole(call, key, kinds));
+  const sources = await inSlices(keys, (key) => measured(call, key, kinds));
   const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
   assert(leader !== undefined, 'there is a source');
   const fetch = ({ key, size }: Source) => (size === 0 ? new Elements() : whole(call, key, kinds));
   const leading = await fetch(leader);
-  return Promise.all(
-    sources.map((source) => {
-      if (source === leader) return leading;
-      const isLarge = source.size > largerBy * leading.size;
-      return isLarge ? among(call, source, leading) : fetch(source);
-    }),
-  );
+  return inSlices(sources, (source) => {
+    if (source === leader) return leading;
+    const isLarge = source.size > largerBy * leading.size;
+    return isLarge ? among(call, source, leading) : fetch(source);
+  });
+}
+
+async function inSlices<T, A>(all: readonly T[], get: (one: T) => Later<A>): Promise<readonly A[]> {
+  const found: A[] = [];
+  for (let from = 0; from < all.length; from += sourcesAtOnce) {
+    found.push(...(await Promise.all(all.slice(from, from + sourcesAtOnce).map(get))));
+  }
+  return found;
 }
 
 async function measured(call: Call, key: Buffer, kinds: Sources): Promise<Source> {

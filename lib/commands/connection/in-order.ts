@@ -38,7 +38,7 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
   for (const { entry, args } of queue) {
     if (replies.length > 0 && replies.length % commandsPerSlice === 0) await nextTurn(timers);
     const overlaps = entry.overlaps(args);
-    if (!overlaps && open.length > 0) {
+    if (open.length > 0 && (!overlaps || inFlight?.isCrowded === true)) {
       await Promise.all(open);
       open = [];
     }
@@ -51,6 +51,7 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
     if (overlaps && isLater(reply)) {
       open.push(reply);
       inFlight?.add(way, keys, reply, undefined);
+      inFlight?.weigh(way.path, args.length, reply);
     }
     replies.push(overlaps ? reply : await reply);
   }
