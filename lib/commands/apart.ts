@@ -6,6 +6,8 @@ import { RedisError } from '../base/errors.ts';
 import type { Key } from '../units/unit.ts';
 import { argument } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
+import { isOfFirstRelease } from './first-release.ts';
+import type { QueuedCommand } from './session.ts';
 
 const ownersDown = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
 const tracked = 'ERR a connection that tracks contexts can run this only at an owner of its keys';
@@ -15,9 +17,25 @@ export function noOwnerOfAll(what: 'command' | 'function' | 'script'): string {
 }
 
 /** `text`: the error where no node owns all the keys, or members are too old to tell. */
-export function refuseApart({ ports }: Call, keys: readonly Key[], text: string): never {
+export function refuseApart({ ports, session }: Call, keys: readonly Key[], text: string): never {
+  const names = keys.map(({ key }) => key);
+  const isElsewhere = typeof ports.units.nodeFor(session.db, names) === 'object';
+  if (session.contexts !== undefined && isElsewhere) throw new RedisError(tracked);
   const areDown = ports.members.allCan('units') && ports.units.haveCommonOwner(keys);
   throw new RedisError(areDown ? ownersDown : text);
+}
+
+/** Refuses a transaction of which a command would be, because no owner of its key is there. */
+export function refuseWithoutOwners(
+  { ports, session }: Call,
+  queue: readonly QueuedCommand[],
+): void {
+  if (!ports.members.allCan('units')) return;
+  const isOrphan = (key: Buffer): boolean => ports.units.nodeFor(session.db, [key]) === 'several';
+  for (const command of queue) {
+    const keys = isOfFirstRelease(command) ? [] : command.entry.keysOf(command.args);
+    if (keys.some(isOrphan)) throw new RedisError(ownersDown);
+  }
 }
 
 /** For a command that makes no sense key by key. */
@@ -27,9 +45,7 @@ export function refusingApart(
 ): Handler {
   return (call, args) => {
     call.ports.members.requireAll('units', argument(args, 0).toString().toUpperCase());
-    const { db, contexts } = call.session;
-    const node = call.ports.units.nodeFor(db, keysOf(args));
-    if (contexts !== undefined && typeof node === 'object') throw new RedisError(tracked);
+    const { db } = call.session;
     const keys = keysOf(args).map((key) => ({ db, key }));
     return refuseApart(call, keys, text);
   };

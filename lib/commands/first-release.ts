@@ -19,6 +19,15 @@ const known: ReadonlySet<string> = new Set(
 
 const discarded = 'EXECABORT Transaction discarded because of:';
 
+function nameOf({ entry }: QueuedCommand): string {
+  return entry.fullName.split('|')[0] ?? '';
+}
+
+/** Such a command needs no unit of work for a string. */
+export function isOfFirstRelease(command: QueuedCommand): boolean {
+  return known.has(nameOf(command));
+}
+
 /** Throws if a member does not know what is queued. */
 export function refuseUnknownToMembers(
   { members, severalMembers }: Pick<Ports, 'members' | 'severalMembers'>,
@@ -26,8 +35,7 @@ export function refuseUnknownToMembers(
 ): void {
   if (!severalMembers || members.allCan('collections')) return;
   for (const command of queue) {
-    const [name = ''] = command.entry.fullName.split('|');
-    if (known.has(name) || !mayTravel(command)) continue;
-    members.requireAll('collections', name.toUpperCase(), discarded);
+    if (isOfFirstRelease(command) || !mayTravel(command)) continue;
+    members.requireAll('collections', nameOf(command).toUpperCase(), discarded);
   }
 }

@@ -71,6 +71,7 @@ export const version: Handler = asUnit(
   () => {
     throw new RedisError('CLUSTERDOWN no node can read the elements of this key now');
   },
+  { travels: true },
 );
 
 /** The call in another database, which its connection need not have selected. */

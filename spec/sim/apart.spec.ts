@@ -1,5 +1,6 @@
 /** Commands on several keys in a ring in which no node owns all of them. */
 import { expect } from 'chai';
+import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
 const names = ['cart', 'board', 'tags', 'news', 'session', 'stock'];
@@ -76,6 +77,18 @@ describe('keys that no node owns all of', () => {
       for (const answer of await ring.time.run(Promise.all(answers))) {
         expect(answer, `n${node + 1}`).to.have.members(['all', 'own0']);
       }
+    }
+  });
+
+  it('are dumped and restored for such a connection, which is told where to rename', async () => {
+    const dump = Buffer.from(`${await run('DUMP', 'cart:set')}`, 'latin1');
+    for (const node of ring.present) {
+      const connection = ring.connect(node);
+      const ask = (...words: readonly Word[]) => ring.time.run(connection.send(...words));
+      await ask('DYN.CONTEXT', 'TRACK', 'ON');
+      expect(await ask('DUMP', 'cart:set')).to.equal(dump.toString('latin1'));
+      expect(await ask('RESTORE', '{copy}', 0, dump, 'REPLACE')).to.equal('+OK');
+      expect(await ask('RENAME', '{copy}', '{copy}2')).to.match(/^\+OK|^-ERR .* tracks contexts/);
     }
   });
 
@@ -234,15 +247,39 @@ describe('a transaction with commands that name no key, at a node that owns none
   });
 });
 
-describe('a set whose owners are all down', () => {
-  it('is refused as a source', async () => {
-    const ring = await new SimRing(63, { nodes: 5 }).found();
+describe('a key whose owners are all down', () => {
+  let ring: SimRing;
+  let other: number;
+  let dump: Buffer;
+
+  before(async () => {
+    ring = await new SimRing(63, { nodes: 5 }).found();
+    await ring.run(0, 'SADD', 'gone', 1);
+    dump = Buffer.from(`${await ring.run(0, 'DUMP', 'gone')}`, 'latin1');
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'gone')) as readonly string[];
     const isOwner = (node: number): boolean => owners.includes(`n${node + 1}`);
-    const [other = 0] = ring.present.filter((node) => !isOwner(node));
+    [other = 0] = ring.present.filter((node) => !isOwner(node));
     for (const node of ring.present.filter(isOwner)) await ring.time.run(ring.stop(node));
+  });
+
+  it('is refused as a source', async () => {
     for (const line of ['SUNION gone', 'SUNIONSTORE to gone', 'ZUNION 1 gone', 'SDIFF gone']) {
       expect(await ring.run(other, ...line.split(' ')), line).to.match(/^-UNAVAILABLE/);
     }
+  });
+
+  it('takes a string, but no dump of a collection over that', async () => {
+    expect(await ring.run(other, 'SET', '{gone}a', 1)).to.equal('+OK');
+    const answer = await ring.run(other, 'RESTORE', '{gone}a', 0, dump, 'REPLACE');
+    expect(answer).to.match(/^-UNAVAILABLE/);
+  });
+
+  it('refuses all of a transaction that changes it as a collection', async () => {
+    await ring.run(other, 'SET', '{gone}order', 'open');
+    const connection = ring.connect(other);
+    const lines = ['MULTI', 'SET {gone}order paid', 'RPUSH {gone}queue order', 'EXEC'];
+    const answers = lines.map((line) => connection.send(...line.split(' ')));
+    expect((await ring.time.run(Promise.all(answers))).at(-1)).to.match(/^-UNAVAILABLE/);
+    expect(await ring.run(other, 'GET', '{gone}order')).to.equal('open');
   });
 });

@@ -7,6 +7,7 @@ import type { PeerRef } from '../../coordinator/common/coordinator.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
 import type { Unit } from '../../units/unit.ts';
+import { refuseWithoutOwners } from '../apart.ts';
 import type { Call } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteWrite } from '../key-notes.ts';
@@ -136,6 +137,7 @@ function execApart(
   const { session, coordinator } = call;
   const { db } = session;
   if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
+  refuseWithoutOwners(call, queue);
   const place = call.settledHere ? 'here' : coordinator.coordinatorOf(db, keys);
   if (place === 'here') {
     const settled = { ...call, settledHere: true };

@@ -9,7 +9,8 @@ import type { RdbCollection, RdbValue } from '../../rdb/value.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
 import { unconditionally } from '../../updates/update.ts';
-import { lookUpAny, update } from '../access.ts';
+import { elementsIn, lookUpAny, update } from '../access.ts';
+import { noOwnerOfAll, refuseApart } from '../apart.ts';
 import {
   argument,
   clampedInteger,
@@ -31,11 +32,22 @@ const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
 const busyKey = 'BUSYKEY Target key name already exists.';
 const badData = 'ERR Bad data format';
 
-/** Without a unit of work there are members that know no other types than strings. */
+/** Where no unit of work can run, because members are old or no owner is there, strings go on. */
+function orForStrings(handler: Handler): Handler {
+  return asUnit(handler, firstKey, handler, { travels: true });
+}
+
+function requireUnit(call: Call, key: Buffer, what: string): void {
+  call.ports.members.requireAll('collections', `${what} of other types than strings`);
+  if (call.unit !== undefined) return;
+  refuseApart(call, [{ db: call.session.db, key }], noOwnerOfAll('command'));
+}
+
 const dump: Handler = (call, args) => {
   const key = argument(args, 1);
   return after(lookUpAny(call, key), (shown) => {
     if (shown === undefined) return null;
+    if (elementsIn(shown) !== undefined) requireUnit(call, key, 'DUMP');
     const elements = call.unit && anyElementsOf(call, key);
     if (elements === undefined) return dumped({ type: 'string', bytes: shown.bytes });
     return dumped(contentsOf(call, elements), call.ports.goesOn);
@@ -144,7 +156,7 @@ function write(
       return ok;
     });
   }
-  call.ports.members.requireAll('collections', 'RESTORE of other types than strings');
+  requireUnit(call, key, 'RESTORE');
   return after(restoreElements(call, key, value), () => {
     if (expireAtMs === 0) return ok;
     const change = { kind: 'expire', expireAtMs, condition: unconditionally } as const;
@@ -167,7 +179,7 @@ const restoring = {
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   overlaps: true,
   path: 'unit',
-  handler: asUnit(restore, firstKey),
+  handler: orForStrings(restore),
 } as const;
 
 export const dumpCommands: readonly Command[] = [
@@ -180,7 +192,7 @@ export const dumpCommands: readonly Command[] = [
     syntax: 'key',
     overlaps: true,
     path: 'unit',
-    handler: asUnit(dump, firstKey),
+    handler: orForStrings(dump),
   },
   { ...restoring, name: 'restore', flags: ['write', 'denyoom'] },
   // What MIGRATE of a Redis Cluster sends.
