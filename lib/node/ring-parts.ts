@@ -127,6 +127,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     ...{ system, transport: needed.transport },
     others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
   });
+  const damage = new Damage(store);
   late.pings = new Pings(needed.replica, needed.ringClock, {
     bootNonce: store.bootNonce,
     databases: topology.identity.databases,
@@ -136,14 +137,16 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     term: () => succession.term,
     nearestMs: () => membership.health.nearestMs,
     common: () => abilities.common,
+    isDamaged: () => damage.isPossible,
     announced: (member, said) => {
+      damage.hear(member, said.isDamaged);
       abilities.hear(member, said.abilities, said.common);
       terms.hear(member, said.nonce, said.term);
       remoteness.hear(member, said.nearestMs);
     },
   });
   return partsOf(needed, {
-    ...{ ...members, terms, succession, lastMessages },
+    ...{ ...members, terms, succession, lastMessages, damage },
     ...{ underWay, sentUnits, decisions, retirement },
   });
 }
@@ -190,7 +193,7 @@ function successionOf(
 type Made = Pick<
   RingParts,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
-  | ('succession' | 'terms' | 'underWay')
+  | ('damage' | 'succession' | 'terms' | 'underWay')
 >;
 
 function partsOf(needed: Needed, made: Made): RingParts {
@@ -222,7 +225,6 @@ function partsOf(needed: Needed, made: Made): RingParts {
       isWaking: () => made.succession.isWaking,
       timeoutMs: () => settings().timeoutMs,
     }),
-    damage: new Damage(needed.store),
     undelivered: new Undelivered(),
     expiries: new Expiries(system, () => ringClock.spreadMs),
     hedge: new DelayLine(system, () => hedgeMs),

@@ -17,7 +17,7 @@ const databases = 3;
  * Without what has been added since: abilities, term, the time of the ring, the nearest member, and
  * what all can do.
  */
-const firstRelease = (body: Buffer): Buffer => body.subarray(0, -2 * varintBytes(ownAbilities) - 8);
+const firstRelease = (body: Buffer): Buffer => body.subarray(0, -2 * varintBytes(ownAbilities) - 9);
 
 describe('a ping', () => {
   let rigs: readonly ReplicaRig[];
@@ -56,6 +56,7 @@ describe('a ping', () => {
       term: () => 3,
       nearestMs: () => nearestMs,
       common: () => ownAbilities,
+      isDamaged: () => true,
     });
   }
 
@@ -86,8 +87,21 @@ describe('a ping', () => {
     pings(0).hear(3, body, 0);
     pings(0).hear(4, firstRelease(body), 0);
     expect(announced).to.deep.equal([
-      [3, { nonce, abilities: ownAbilities, term: 3, nearestMs: 3, common: ownAbilities }],
-      [4, { nonce, abilities: 0, term: firstTerm, nearestMs: undefined, common: 0 }],
+      [
+        3,
+        {
+          nonce,
+          abilities: ownAbilities,
+          term: 3,
+          nearestMs: 3,
+          common: ownAbilities,
+          isDamaged: true,
+        },
+      ],
+      [
+        4,
+        { nonce, abilities: 0, term: firstTerm, nearestMs: undefined, common: 0, isDamaged: false },
+      ],
     ]);
   });
 

@@ -176,6 +176,7 @@ const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   announced: () => undefined,
   term: () => 1,
   common: () => 1,
+  isDamaged: () => false,
   nearestMs: () => 3,
 });
 

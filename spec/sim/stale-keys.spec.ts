@@ -56,6 +56,21 @@ describe('a node that lacks the newest record of a key', () => {
     await ring.time.advance(15_000);
   }
 
+  it('does not count on from nothing with an owner that has lost that record', async () => {
+    const counters = namesOf(40);
+    await without(async () => {
+      for (const key of counters) await ring.run(1, 'INCRBY', key, 100);
+    });
+    await ring.time.run(ring.stop(1));
+    const { disk } = ring.at(1);
+    for (const name of [...disk.rows.keys()].filter((one) => one.startsWith('d'))) {
+      disk.drop((key) => key.toString('latin1') === name);
+    }
+    await ring.time.run(ring.start(1));
+    await ring.time.advance(calmMs);
+    for (const key of counters) expect(await ring.run(0, 'INCR', key), key).to.equal(101);
+  });
+
   it('does not delete a copy because all that it has of it is one removal', async () => {
     await makeCopies();
     await removeOneDuringJoin();

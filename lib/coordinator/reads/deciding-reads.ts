@@ -3,7 +3,7 @@
  * alone, as after a power cut of all, or still be on its way. A unit of work would be lost by half
  * if one of its keys were decided on without it and the other one with it. So a decision waits for
  * the last messages of a member that is gone; and for a while after a process has ended or begun,
- * all owners are asked that are there, and not R of them. So they are while this node may lack
+ * all owners are asked that are there, and not R of them. So they are while one of them may lack
  * records that it has held.
  */
 import { isLater, type Later } from '../../base/later.ts';
@@ -19,9 +19,10 @@ export function readToDecide<T>(
   const { damage, lastMessages, ring, terms } = parts;
   const { arrived } = lastMessages;
   if (isLater(arrived)) return arrived.then(() => readToDecide(parts, place, r, read));
-  if (!terms.hasNewMember && !lastMessages.areRecent && !damage.isPossible) return read(r);
-  // One that has fallen silent would hold up everything until it counts as down.
   const owners = ring.ownersOf(place.slot);
+  const isUsual = !terms.hasNewMember && !lastMessages.areRecent;
+  if (isUsual && !damage.isPossibleAmong(owners)) return read(r);
+  // One that has fallen silent would hold up everything until it counts as down.
   const readMost = (count: number): Later<T> => {
     if (count <= r) return read(r);
     const known = read(count);

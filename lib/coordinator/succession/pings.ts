@@ -9,7 +9,8 @@
  *   u8 version 3 | boot nonce u48 | wall clock u48 (ms) | varints adopted, complete, reading,
  *   oldest | batch opened with u48 | batch synced u48 | varint n | n times flush stamp (7) |
  *   varint abilities | varint term (terms.ts) | time of the ring u48 (ms) | varint 1 + round trip
- *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have
+ *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have |
+ *   u8 1 if it may lack records that it has held (common/damage.ts)
  *
  * Nodes of the first release send nothing behind the flush stamps and ignore what is there, so this
  * is where a ping grows.
@@ -39,6 +40,8 @@ export interface PingsOptions {
   nearestMs(): number | undefined;
   /** What all members can do, as far as this node knows. */
   common(): Abilities;
+  /** Whether this node may lack records that it has held. */
+  isDamaged(): boolean;
   /** Told what each ping of a member says of its process. */
   announced(member: number, said: Announced): void;
 }
@@ -51,6 +54,7 @@ export interface Announced {
   /** See `PingsOptions`. */
   readonly nearestMs: number | undefined;
   readonly common: Abilities;
+  readonly isDamaged: boolean;
 }
 
 const version = 3;
@@ -94,6 +98,7 @@ export class Pings {
       .u48(this.#clock.wallMs())
       .varint(Math.ceil((this.#options.nearestMs() ?? -1) + 1))
       .varint(this.#options.common())
+      .byte(this.#options.isDamaged() ? 1 : 0)
       .done();
   }
 
@@ -116,9 +121,10 @@ export class Pings {
     const nearest = reader.isAtEnd ? 0 : reader.varint();
     const nearestMs = nearest === 0 ? undefined : nearest - 1;
     const common = reader.isAtEnd ? 0 : reader.varint();
+    const isDamaged = !reader.isAtEnd && reader.byte() === 1;
     const isServing = coordinatesIn(said.term);
     this.#clock.hear(member, { wallMs, ringMs, isServing }, sentAfterMs);
-    this.#options.announced(member, { nonce, ...said, nearestMs, common });
+    this.#options.announced(member, { nonce, ...said, nearestMs, common, isDamaged });
   }
 }
 
