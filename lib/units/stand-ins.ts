@@ -22,18 +22,20 @@ export function mayBeHinted(
   return changed.filter(({ place }) => ignores?.(place) !== true).length <= 1;
 }
 
-/** The most answers that one of these units asks for; fewer if they only overwrite the key. */
+/** The most answers that one of these units asks for of a key; fewer if they only overwrite it. */
 export function answersFor(
   parts: StandInParts,
-  place: Place,
   units: readonly { readonly needs: UnitNeeds }[],
-): number {
+): (place: Place) => number {
   const { ring, settings } = parts;
-  const usual = settings().quorum(place.db).r;
-  const r = units.reduce((most, { needs }) => Math.max(most, needs.r ?? usual), 1);
-  const up = ring.countUp(ring.ownersOf(place.slot));
-  if (up >= r || !hasStandIns(parts, place)) return r;
-  return units.every(({ needs }) => needs.ignores?.(place)) ? up : r;
+  const asked = units.reduce((most, { needs }) => Math.max(most, needs.r ?? 1), 1);
+  const isUsual = units.some(({ needs }) => needs.r === undefined);
+  return (place) => {
+    const r = isUsual ? Math.max(asked, settings().quorum(place.db).r) : asked;
+    const up = ring.countUp(ring.ownersOf(place.slot));
+    if (up >= r || !hasStandIns(parts, place)) return r;
+    return units.every(({ needs }) => needs.ignores?.(place)) ? up : r;
+  };
 }
 
 function hasStandIns({ ring, settings }: StandInParts, { slot }: Place): boolean {
