@@ -132,7 +132,11 @@ describe('a delete with a context', () => {
 
 describe('a SET that a fallback keeps for an owner', () => {
   it('replaces a set that the first owner has missed and the third one holds', async () => {
-    const ring = await new SimRing(93, { nodes: 5, directives: { partitions: '8' } }).found();
+    // An owner that takes ten times as long as usual is not waited for.
+    const ring = await new SimRing(93, {
+      ...{ nodes: 5, directives: { partitions: '8' } },
+      network: { delayMs: (random) => 1 + random.below(4) },
+    }).found();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{k}')) as readonly string[];
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const keys = Array.from({ length: 20 }, (_, at) => `{k}${at}`);
