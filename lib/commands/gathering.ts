@@ -16,6 +16,7 @@ import {
   type Reply,
   type SetReply,
 } from '../protocol/reply.ts';
+import { sideBySide } from '../runtime/side-by-side.ts';
 import type { KeyElements } from '../units/key-elements.ts';
 import type { Call } from './command.ts';
 import { onlyAsUnit } from './together.ts';
@@ -48,24 +49,24 @@ export async function gathered(
   algebra: Algebra,
   kinds: Sources,
 ): Promise<readonly Members[]> {
-  if (algebra === 'union') return inSlices(keys, (key) => whole(call, key, kinds));
-  const sources = await inSlices(keys, (key) => measured(call, key, kinds));
+  if (algebra === 'union') return ofEach(keys, (key) => whole(call, key, kinds));
+  const sources = await ofEach(keys, (key) => measured(call, key, kinds));
   const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
   assert(leader !== undefined, 'there is a source');
   const fetch = ({ key, size }: Source) => (size === 0 ? new Elements() : whole(call, key, kinds));
   const leading = await fetch(leader);
-  return inSlices(sources, (source) => {
+  return ofEach(sources, (source) => {
     if (source === leader) return leading;
     const isLarge = source.size > largerBy * leading.size;
     return isLarge ? among(call, source, leading) : fetch(source);
   });
 }
 
-async function inSlices<T, A>(all: readonly T[], get: (one: T) => Later<A>): Promise<readonly A[]> {
-  const found: A[] = [];
-  for (let from = 0; from < all.length; from += sourcesAtOnce) {
-    found.push(...(await Promise.all(all.slice(from, from + sourcesAtOnce).map(get))));
-  }
+async function ofEach<T, A>(all: readonly T[], get: (one: T) => Later<A>): Promise<readonly A[]> {
+  const found = new Array<A>(all.length);
+  await sideBySide([...all.entries()], sourcesAtOnce, async ([at, one]) => {
+    found[at] = await get(one);
+  });
   return found;
 }
 

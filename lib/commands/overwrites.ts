@@ -21,10 +21,13 @@ function readsOthers({ entry }: QueuedCommand): boolean {
   return entry.isScript || ['select', 'sort', 'sort_ro'].includes(entry.fullName);
 }
 
-/** The keys that these commands read before they have overwritten them; undefined: any. */
-function keysReadBy(commands: readonly QueuedCommand[]): ReadonlySet<string> | undefined {
+/** The keys that are watched, or read before they are overwritten; undefined: any. */
+function keysReadBy(
+  commands: readonly QueuedCommand[],
+  watched: readonly Key[],
+): ReadonlySet<string> | undefined {
   if (commands.some(readsOthers)) return undefined;
-  const read = new Set<string>();
+  const read = new Set(watched.map(({ key }) => mapKey(key)));
   const overwritten = new Set<string>();
   for (const { entry, args } of commands) {
     const keys = entry.keysOf(args).map(mapKey);
@@ -39,7 +42,7 @@ export class Overwrites {
   readonly #db: number;
   readonly #commands: () => readonly QueuedCommand[];
   readonly #watched: readonly Key[];
-  /** undefined: no owner has been missed so far. */
+  /** undefined: `ignores` has not been asked, so every key was read from R owners. */
   #found: { readonly read: ReadonlySet<string> | undefined } | undefined;
 
   constructor(db: number, commands: () => readonly QueuedCommand[], watched: readonly Key[] = []) {
@@ -49,9 +52,8 @@ export class Overwrites {
   }
 
   readonly ignores = ({ db, key }: Place): boolean => {
-    this.#found ??= { read: keysReadBy(this.#commands()) };
-    const isWatched = this.#watched.some((one) => one.key.equals(key));
-    return db === this.#db && this.#found.read?.has(mapKey(key)) === false && !isWatched;
+    this.#found ??= { read: keysReadBy(this.#commands(), this.#watched) };
+    return db === this.#db && this.#found.read?.has(mapKey(key)) === false;
   };
 
   /** This command has failed. If it was to overwrite a key, those behind it would read that. */
