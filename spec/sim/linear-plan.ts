@@ -39,6 +39,8 @@ const nodes = 3;
 const offsetMsMax = 200;
 /** A node that is silent for 800 ms is called down. */
 const pauseMsMax = 600;
+/** One that is silent for so long may be a suspect. */
+const suspectMs = 400;
 /** In ms, of one node from the others: it leaves its keys to them, and takes them back. */
 export const farMs = 60;
 const thinkMsMax = [0, 1, 5, 30] as const;
@@ -108,7 +110,7 @@ function drawActions(random: SeededRandom, trouble: Trouble): readonly LinearAct
     const node = random.below(nodes);
     const atMs = 100 + at * 1500 + random.below(200);
     const pause = { atMs, forMs: random.between(50, pauseMsMax), kind: 'pause', node } as const;
-    if (trouble === 'pauses') return [pause];
+    if (trouble === 'pauses') return [{ ...pause, forMs: random.between(suspectMs, pauseMsMax) }];
     const restart = { atMs, forMs: random.between(0, 700), kind: 'restart', node } as const;
     // The machine of another node is busy with the start.
     const other = (node + random.between(1, nodes - 1)) % nodes;

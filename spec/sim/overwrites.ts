@@ -52,6 +52,13 @@ const list = (name: string): Key => ({
 /** So many that the last write of some falls into a split: later ones would excuse its loss. */
 const keys = [...[...'abcde'].map(hash), ...[...'fghij'].map(list)];
 
+/** Empty at first, and only written by `Writers.emptyByHalf`. */
+const quietKeys = [...[...'klm'].map(hash), ...[...'nop'].map(list)];
+const allKeys = [...keys, ...quietKeys];
+
+/** After so long a node that is cut off decides for itself. */
+const aloneMs = 3000;
+
 interface Write {
   readonly key: string;
   readonly verb: (typeof verbs)[number] | 'RESTORE';
@@ -74,6 +81,7 @@ export function simulateOverwrites(seed: number): Promise<Outcome> {
     const writers = new Writers(errands, random);
     await errands.ring.time.run(writers.fill());
     await errands.visit(random, (node, count) => writers.write(node, count));
+    if (random.chance(0.25)) await errands.ring.time.run(writers.emptyByHalf());
     return { failures: await writers.judge(), counts: new Map([['overwrites', 1]]) };
   };
   return runErrands(seed, 'overwrites', play, { ...splitRing(seed), hasHints: seed % 4 < 2 });
@@ -107,6 +115,25 @@ class Writers {
     }
   }
 
+  /**
+   * A node misses the first element of some keys and gets the second. Then it is cut off, and its
+   * client removes the second: the last one that this node knows.
+   */
+  async emptyByHalf(): Promise<void> {
+    const errands = this.#errands;
+    const [late, other] = this.#random.chance(0.5) ? [0, 1] : [2, 0];
+    const sendAll = (node: number, verb: Write['verb']): Promise<unknown> =>
+      Promise.all(quietKeys.map((key) => this.#send(node, key, verb)));
+    errands.cutOff([late], 2 * aloneMs);
+    await errands.sleep(aloneMs);
+    await sendAll(other, 'add');
+    await errands.sleep(aloneMs + this.#random.below(2000));
+    await sendAll(other, 'add');
+    errands.cutOff([late], 2 * aloneMs);
+    await errands.sleep(aloneMs);
+    await sendAll(late, 'remove');
+  }
+
   async #send(node: number, key: Key, verb: Write['verb']): Promise<void> {
     const { name } = key;
     this.#values += 1;
@@ -130,12 +157,12 @@ class Writers {
     const answer = await this.#errands.settled(ask);
     if (answer === undefined) return ['C2: nodes differ'];
     const shown = JSON.parse(answer) as readonly Shown[];
-    return keys.flatMap((key, at) => this.#judgeKey(key, shown[at] as Shown));
+    return allKeys.flatMap((key, at) => this.#judgeKey(key, shown[at] as Shown));
   }
 
   async #answer(node: number): Promise<string> {
     const shown: Shown[] = [];
-    for (const { name, read } of keys) {
+    for (const { name, read } of allKeys) {
       const looks = [['TYPE', name], ['GET', name], read];
       const [type, text, elements] = await this.#errands.ask(node, looks);
       shown.push({ type, text, elements });
