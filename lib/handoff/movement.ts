@@ -12,7 +12,7 @@ import { slotCount } from '../ring/slots.ts';
 import { Filling } from './filling.ts';
 import { Handoff } from './handoff.ts';
 import { Offload, type OffloadOptions } from './offload.ts';
-import { Refill } from './refill.ts';
+import { isOldDisk, Refill } from './refill.ts';
 import { Transfers } from './transfers.ts';
 
 type MovementParts = AskingParts &
@@ -52,7 +52,7 @@ export class Movement {
       barrier: () => this.#barrier,
     });
     this.#filling = new Filling(parts, {
-      pending: () => topology.pending,
+      pending: () => (this.isEmptying ? [] : topology.pending),
       filled: (partitions) => topology.filled(partitions),
       sourcesOf: (partition) => this.#sourcesOf(partition),
       needed: (partition) => this.#sourcesNeeded(partition),
@@ -90,6 +90,14 @@ export class Movement {
   /** The members know that this node's disk has gone back. */
   fillAnew(): void {
     this.#refill.begin();
+  }
+
+  /**
+   * A process that waited to empty its disk may have taken a layout meanwhile. The members see that
+   * this node fills itself, take it for emptied, and report nothing.
+   */
+  async resumeEmptying(): Promise<void> {
+    if (await isOldDisk(this.#parts.store)) this.#refill.begin();
   }
 
   /** Whether this node is about to delete everything it holds. */

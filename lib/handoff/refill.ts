@@ -51,6 +51,11 @@ export async function openedBatch(store: Store): Promise<number> {
   return kept === damaged ? 0 : Math.min(kept, store.openedBatch);
 }
 
+/** Whether an earlier process was to empty this disk, and has not. */
+export async function isOldDisk(store: Store): Promise<boolean> {
+  return (await readRow(store, metaKey(openedName), () => true)) !== undefined;
+}
+
 export class Refill {
   readonly #parts: RefillParts;
   readonly #options: RefillOptions;

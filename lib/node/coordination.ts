@@ -208,6 +208,7 @@ export class Coordination {
    */
   async start(serve: (batch: Buffer) => Later<Buffer>, known: KnownScripts): Promise<void> {
     const { lastMessages, succession, system } = this.#parts;
+    if (this.#needed.topology.isRefilling) await this.#movement.resumeEmptying();
     this.operations.start();
     succession.serve();
     lastMessages.start();

@@ -123,9 +123,10 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     hintQuotaBytes: () => config.number('hint-quota-bytes'),
   });
   const scanner = new Scanner(replica, store, system);
-  const isAlone = (): boolean => topology.isSole;
+  // A hint for a member that is gone comes back here, and may be older than a tombstone.
+  const isAlone = (): boolean => topology.isSole && hints.pending === 0;
   const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
-  const losses = await Losses.remembered(store, system, isAlone);
+  const losses = await Losses.remembered(store, system, () => topology.isSole);
   const libraryNames = await keptLibraryNames(store, system);
 
   const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };

@@ -99,7 +99,7 @@ export class Operations {
         gates,
         limits: () => parts.settings().limits,
         isAlone: () => this.#isAlone,
-        isSole: () => topology.isSole,
+        isSole: () => topology.isSole && parts.hints.pending === 0,
         parcels,
       }),
       amongPeers: new RingUnits(parts, { records, elements }, this.coordinator, {

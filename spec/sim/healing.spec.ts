@@ -205,6 +205,42 @@ describe('a ring that nobody reads', () => {
     expect(await sumOf(ring, 'records')).to.equal(0);
   });
 
+  it('empties an old disk whose node has taken a layout, waited and restarted', async () => {
+    const ring = await new SimRing(9, { nodes: 3 }).found();
+    await ring.run(0, 'MSET', 'a', 1, 'b', 1);
+    await ring.time.advance(2000);
+    const backup = ring.clone(2);
+    expect(await ring.run(0, 'DYN.RING', 'WEIGHT', 'n1', 2)).to.equal('+OK');
+    await ring.run(0, 'DEL', 'a', 'b');
+    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.time.advance(100_000);
+    for (const node of [1, 2]) ring.crash(node, 'process');
+    ring.at(2).disk.copyOf(backup.disk);
+    ring.discard(backup);
+    void ring.start(2);
+    await ring.time.advance(10_000);
+    ring.crash(2, 'process');
+    await ring.startAll();
+    await ring.time.advance(60_000);
+    expect(await sumOf(ring, 'records')).to.equal(0);
+    expect(await ring.run(2, 'MGET', 'a', 'b')).to.deep.equal([null, null]);
+  });
+
+  it('keeps tombstones at the last member until that has merged its own hints', async () => {
+    const ring = await new SimRing(9, { nodes: 2, directives: { quorum: '2 1 1' } }).found();
+    const keys = Array.from({ length: 1500 }, (_, at) => `key ${at}`);
+    ring.crash(1, 'process');
+    await ring.time.advance(3000);
+    for (const key of keys) await ring.run(0, 'HSET', key, 'field', 1);
+    expect(await ring.run(0, 'CONFIG', 'SET', 'hint-quota-bytes', 1)).to.equal('+OK');
+    for (const key of keys) await ring.run(0, 'DEL', key);
+    await ring.time.advance(30_000);
+    expect(await ring.run(0, 'DYN.RING', 'REMOVE', 'n2', 'FORCE')).to.equal('+OK');
+    await ring.time.advance(120_000);
+    expect(await ring.run(0, 'KEYS', '*')).to.have.length(0);
+    expect((await ring.info(0)).get('tombstones')).to.equal('0');
+  });
+
   it('brings nothing back from an old disk through a member that does not remember it', async () => {
     const ring = await new SimRing(9, { nodes: 4 }).found();
     const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
