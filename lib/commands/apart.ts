@@ -26,16 +26,17 @@ export function refuseApart({ ports, session }: Call, keys: readonly Key[], text
 }
 
 /** Refuses a transaction of which a command would be, because no owner of its key is there. */
-export function refuseWithoutOwners(
-  { ports, session }: Call,
-  queue: readonly QueuedCommand[],
-): void {
-  if (!ports.members.allCan('units')) return;
-  const isOrphan = (key: Buffer): boolean => ports.units.nodeFor(session.db, [key]) === 'several';
+export function refuseWithoutOwners(call: Call, queue: readonly QueuedCommand[]): void {
   for (const command of queue) {
     const keys = isOfFirstRelease(command) ? [] : command.entry.keysOf(command.args);
-    if (keys.some(isOrphan)) throw new RedisError(ownersDown);
+    if (lackOwners(call, keys)) throw new RedisError(ownersDown);
   }
+}
+
+/** Whether all owners of one of these keys are down, in a ring that runs units of work. */
+export function lackOwners({ ports, session }: Call, keys: readonly Buffer[]): boolean {
+  if (!ports.members.allCan('units')) return false;
+  return keys.some((key) => ports.units.nodeFor(session.db, [key]) === 'several');
 }
 
 /** For a command that makes no sense key by key. */

@@ -7,7 +7,7 @@ import type { PeerRef } from '../../coordinator/common/coordinator.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
 import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
 import type { Unit } from '../../units/unit.ts';
-import { refuseWithoutOwners } from '../apart.ts';
+import { lackOwners, refuseWithoutOwners } from '../apart.ts';
 import type { Call } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteWrite } from '../key-notes.ts';
@@ -138,6 +138,8 @@ function execApart(
   const { db } = session;
   if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
   refuseWithoutOwners(call, queue);
+  // Such a key would count as this node's, and units in the queue would wait for the held slots.
+  if (lackOwners(call, keys)) return answerOf(runBatch(call, watched, queue));
   const place = call.settledHere ? 'here' : coordinator.coordinatorOf(db, keys);
   if (place === 'here') {
     const settled = { ...call, settledHere: true };

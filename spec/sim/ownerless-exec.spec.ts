@@ -1,0 +1,25 @@
+/** A transaction with a key whose owners are all down, which a fallback takes. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+describe('a transaction with a SET of a key without owners', () => {
+  it('does not keep its own scripts from their keys', async () => {
+    const ring = await new SimRing(63, { nodes: 5 }).found();
+    const keyWith = async (fits: (owners: string) => boolean): Promise<string> => {
+      for (let at = 0; at < 1000; at += 1) {
+        if (fits(`${await ring.run(0, 'DYN.RING', 'OWNERS', `k${at}`)}`)) return `k${at}`;
+      }
+      throw new Error('no key has such owners');
+    };
+    const ownerless = await keyWith((owners) => !/n1|n2/.test(owners));
+    const healthy = await keyWith((owners) => /^n1.*n2/.test(owners));
+    for (const node of [2, 3, 4]) ring.crash(node, 'process');
+    await ring.time.advance(3000);
+    const session = ring.session(0);
+    const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+    await ask('MULTI');
+    await ask('SET', ownerless, 'text');
+    await ask('EVAL', "return redis.call('INCR', KEYS[1])", '1', healthy);
+    expect(await ask('EXEC')).to.deep.equal(['+OK', 1]);
+  });
+});
