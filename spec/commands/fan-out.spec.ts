@@ -130,9 +130,10 @@ describe('a request with very many keys', () => {
   });
 
   for (const command of ['msetnx', 'exec']) {
-    it(`holds the keys until ${command} has begun its last write`, async () => {
+    it(`holds the keys until ${command} has begun its last write, beside older members`, async () => {
       const frame = new Frame();
       frame.units.isOff = true;
+      frame.ports.members.allCan = () => false;
       const session = frame.connect();
       const exclusive: Coordinator['exclusive'] = frame.coordinator.exclusive.bind(
         frame.coordinator,
