@@ -68,6 +68,8 @@ export class Session implements Recipient {
    * then ends without an answer, as in Redis.
    */
   mayWait = true;
+  /** A request waits for the end of CLIENT PAUSE. */
+  isPaused = false;
 
   /** Set between MULTI and EXEC. */
   queue: QueuedCommand[] | undefined;

@@ -239,12 +239,12 @@ export class Connection implements Client, TurnTaker, Awaiting {
   }
 
   /**
-   * The client sends no more, and still wants its replies. One that waits for a key is taken for
-   * gone, as by Redis: what is just being taken for it must go back.
+   * The client sends no more, and still wants its replies. One that waits for a key or in a pause
+   * is taken for gone, as by Redis: what is just being taken for it must go back.
    */
   #receiveEnd(): void {
     this.#inputEnded = true;
-    if (this.#isBlocked()) {
+    if (this.#isBlocked() || this.session.isPaused) {
       this.#flush();
       this.#close();
       return;

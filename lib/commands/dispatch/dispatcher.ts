@@ -213,9 +213,11 @@ export class Dispatcher implements Dispatch {
     if (isNew && this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
       const owned = ownAll(given);
       // As in Redis, nothing comes of a request whose client has not waited for the end.
-      return this.#pause.over.then(() =>
-        session.isGone ? noReply : this.#admit(session, entry, owned),
-      );
+      session.isPaused = true;
+      return this.#pause.over.then(() => {
+        session.isPaused = false;
+        return session.isGone ? noReply : this.#admit(session, entry, owned);
+      });
     }
     const args = entry.byOwnName(given);
     if (session.queue !== undefined && !neverQueued.has(entry.fullName)) {
