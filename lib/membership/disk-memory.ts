@@ -35,7 +35,8 @@ interface Known {
   settled: number;
   /** What it has synced later, oldest first. */
   readonly marks: Mark[];
-  isGone: boolean;
+  /** When the link to the process was lost, if the process has not been heard since. */
+  goneAtMs: number | undefined;
 }
 
 const markEveryMs = 5000;
@@ -43,33 +44,43 @@ const markEveryMs = 5000;
 export class DiskMemory {
   readonly #peers = new Map<PeerId, Known>();
 
-  /** False if the disk has gone back; the node must fill itself anew. */
-  accepts(peer: PeerId, disk: DiskState, isRefilling: boolean, nowMs: number): boolean {
+  /**
+   * False if the disk has gone back; the node must fill itself anew. `sentAfterMs`: a moment at
+   * which the peer had not said this yet.
+   */
+  accepts(
+    peer: PeerId,
+    disk: DiskState,
+    isRefilling: boolean,
+    nowMs: number,
+    sentAfterMs = nowMs,
+  ): boolean {
     const { nonce, opened, synced } = disk;
     const known = this.#peers.get(peer);
     if (known?.nonce === nonce) {
+      // The last pings of a dead process may be read after the end of its link.
+      if (sentAfterMs > (known.goneAtMs ?? 0)) known.goneAtMs = undefined;
       note(known, synced, nowMs);
       return true;
     }
     const before = known?.settled ?? 0;
-    if (opened < before && !isRefilling) return known?.isGone !== true;
+    if (opened < before && !isRefilling) return known?.goneAtMs === undefined;
     // A disk that is being filled anew counts on from its copy, which must not be taken again.
     const settled = Math.min(before, opened + 1);
-    this.#peers.set(peer, { nonce, opened, settled, marks: [], isGone: false });
+    this.#peers.set(peer, { nonce, opened, settled, marks: [], goneAtMs: undefined });
     return true;
   }
 
-  /** The process of this peer has died or cannot be reached. */
-  gone(peer: PeerId): void {
+  /** The link to the process of this peer is lost or silent. */
+  gone(peer: PeerId, nowMs: number): void {
     const known = this.#peers.get(peer);
-    if (known !== undefined) known.isGone = true;
+    if (known !== undefined) known.goneAtMs = nowMs;
   }
 }
 
 /** The first batch that a process syncs comes after all that it found. */
 function note(known: Known, synced: number, nowMs: number): void {
   const { marks, opened } = known;
-  known.isGone = false;
   if (synced > 0) known.settled = Math.max(known.settled, opened);
   if (nowMs - (marks.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) >= markEveryMs) {
     marks.push({ atMs: nowMs, synced });

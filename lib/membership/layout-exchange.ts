@@ -64,7 +64,7 @@ export class LayoutExchange {
       .then((body) => {
         const table = decodeRing(body);
         this.#compare(peer, table);
-        return this.#topology.take(table);
+        return this.conflictsWith(peer) ? undefined : this.#topology.take(table);
       });
     this.#asking.set(peer, done);
     const over = (): void => {

@@ -160,8 +160,12 @@ export class Membership {
       lostDisk: (name) => this.standing.lostDisk(name),
       diskWentBack: () => this.#options.diskWentBack(),
     });
+    const { transport, system } = this.#ports;
+    const gone = (id: PeerId): void => this.#disks.gone(id, system.clock.monotonicMs());
+    // A node that is back at once, or while this one stands still, is never called down.
+    transport.onDisconnected(gone);
     this.health.onDown((_, id) => {
-      this.#disks.gone(id);
+      gone(id);
       this.gossip.suspectNow(id);
     });
     this.health.watch(this.others());
@@ -228,13 +232,15 @@ export class Membership {
       throw new RedisError(twinRefusal);
     }
     const isRefilling = trackers.complete < trackers.reading;
-    if (!this.#disks.accepts(peer, disk, isRefilling, nowMs)) {
+    if (!this.#disks.accepts(peer, disk, isRefilling, nowMs, sentAfterMs)) {
       throw new RedisError(oldDiskRefusal);
     }
     if (addresses.trustAgain(peer)) this.#hearAgain(peer);
     this.nonces.note(peer, nonce);
     topology.heard(peer, trackers, nonce);
-    if (trackers.adopted > topology.newest.version) this.#lookAt(peer);
+    // A node that has left tells no more of its progress: the others tell what came of it.
+    const { adopted, oldest } = topology.trackers;
+    if (trackers.adopted > adopted || trackers.oldest > oldest) this.#lookAt(peer);
   }
 
   /** What this member has said while two processes ran as it. */

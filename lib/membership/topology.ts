@@ -227,7 +227,8 @@ export class Topology {
 
   /**
    * Takes over the layouts of another member; settles once this node uses them. A layout that the
-   * other member has retired is retired here too, because no member reads from it any more.
+   * other member has retired is retired here too, because no member reads from it any more. If
+   * this node does, its disk has gone back: it reads from the next one, and fills what it lacks.
    */
   take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): Later<void> {
     const next = layouts.find(({ version }) => version > this.newest.version);
@@ -236,7 +237,7 @@ export class Topology {
       return after(adopted, () => this.take({ layouts, members }));
     }
     const theirOldest = layouts[0]?.version ?? 0;
-    if (theirOldest > this.oldest.version && theirOldest <= this.reading.version) {
+    if (theirOldest > this.oldest.version) {
       this.#retireBelow(theirOldest);
       this.#tell();
     }
@@ -327,7 +328,11 @@ export class Topology {
   #retireBelow(version: number): void {
     const isOld = (layout: Layout): boolean => layout.version < version;
     this.#hasRetired = true;
-    this.#save((table) => ({ ...table, layouts: table.layouts.filter((one) => !isOld(one)) }));
+    this.#save((table) => ({
+      ...table,
+      layouts: table.layouts.filter((one) => !isOld(one)),
+      reading: Math.max(table.reading, version),
+    }));
     this.#system.log.notice('retired the layouts before', { version });
   }
 

@@ -18,9 +18,9 @@ describe('the memory of disks', () => {
   it('accepts a process that goes on where the last one ended, or lacks a moment', () => {
     const memory = new DiskMemory();
     const last = live(memory, 1, 0, 0, 5 * minuteMs);
-    memory.gone(peer);
+    memory.gone(peer, 0);
     const next = live(memory, 2, last, 6 * minuteMs, minuteMs);
-    memory.gone(peer);
+    memory.gone(peer, 0);
     const lacking = { nonce: 3, opened: next - 50, synced: 0 };
     expect(memory.accepts(peer, lacking, false, 8 * minuteMs)).to.equal(true);
   });
@@ -28,7 +28,7 @@ describe('the memory of disks', () => {
   it('refuses a disk that lacks minutes, until its node fills itself anew', () => {
     const memory = new DiskMemory();
     const last = live(memory, 1, 0, 0, 10 * minuteMs);
-    memory.gone(peer);
+    memory.gone(peer, 0);
     const old = { nonce: 2, opened: last / 2, synced: 0 };
     expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
     expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
@@ -41,10 +41,10 @@ describe('the memory of disks', () => {
   it('refuses the same copy again right after its node has filled itself', () => {
     const memory = new DiskMemory();
     const opened = live(memory, 1, 0, 0, 10 * minuteMs) / 2;
-    memory.gone(peer);
+    memory.gone(peer, 0);
     memory.accepts(peer, { nonce: 2, opened, synced: 0 }, true, 11 * minuteMs);
     memory.accepts(peer, { nonce: 2, opened, synced: opened + 9 }, false, 11 * minuteMs + 100);
-    memory.gone(peer);
+    memory.gone(peer, 0);
     const nowMs = 11 * minuteMs + 200;
     expect(memory.accepts(peer, { nonce: 3, opened, synced: 0 }, false, nowMs)).to.equal(false);
     const filled = { nonce: 4, opened: opened + 9, synced: 0 };
@@ -56,9 +56,24 @@ describe('the memory of disks', () => {
       const memory = new DiskMemory();
       memory.accepts(peer, { nonce: 1, opened: 1000, synced: 0 }, false, 0);
       memory.accepts(peer, { nonce: 1, opened: 1000, synced }, false, 100);
-      memory.gone(peer);
+      memory.gone(peer, 0);
       const next = { nonce: 2, opened: 900, synced: 0 };
       expect(memory.accepts(peer, next, false, 200)).to.equal(synced === 0);
+    }
+  });
+
+  it('takes no ping that was sent before its link ended for a sign of life', () => {
+    for (const [sentAfterMs, lives] of [
+      [9 * minuteMs, false],
+      [11 * minuteMs, true],
+    ] as const) {
+      const memory = new DiskMemory();
+      const synced = live(memory, 1, 0, 0, 9 * minuteMs);
+      const nowMs = 12 * minuteMs;
+      memory.gone(peer, 10 * minuteMs);
+      memory.accepts(peer, { nonce: 1, opened: 0, synced }, false, nowMs, sentAfterMs);
+      const old = { nonce: 2, opened: 10, synced: 0 };
+      expect(memory.accepts(peer, old, false, nowMs)).to.equal(lives);
     }
   });
 

@@ -324,13 +324,20 @@ describe('the layouts of a node', () => {
     const topology = await begun();
     const members = membersOf(second);
     const theirs = { layouts: [second], reading: 2, pending: [], members };
-    expect(isLater(topology.take(theirs))).to.equal(false);
-    expect(node.versions, 'reads from the older').to.deep.equal([1, 2]);
     hear('c2', b, c, newcomer);
     await topology.take({ layouts: [first, second], members });
     expect(node.versions, 'the peer has not').to.deep.equal([1, 2]);
     await topology.take(theirs);
     expect(node.versions).to.deep.equal([2]);
+  });
+
+  it('are not read from once a peer has retired them, as on a restored disk', async () => {
+    const topology = await begun();
+    expect(isLater(topology.take({ layouts: [second], members: membersOf(second) }))).to.equal(
+      false,
+    );
+    expect(node.versions).to.deep.equal([2]);
+    expect(topology.trackers.reading).to.equal(2);
   });
 
   it('follow a member that has moved, also after a restart', async () => {
