@@ -21,6 +21,9 @@ export interface RefusalsPorts {
   isEmptying(): boolean;
 }
 
+/** The node that has asked passes it on to its client. ERR ends a wait, CLUSTERDOWN would not. */
+const hasLeft = 'ERR this node is no member of its ring any more: connect to another one';
+
 export class Refusals {
   readonly #ports: RefusalsPorts;
 
@@ -38,7 +41,7 @@ export class Refusals {
   /** Throws a RedisError if that node may not have this of this one. */
   check(from: PeerId, service: Service): void {
     const { topology, exchange, standing } = this.#ports;
-    if (!topology.isKnown(from)) throw new RedisError('ERR you are no member of this ring');
+    if (!topology.isKnown(from)) throw new RedisError(hasLeft);
     if (exchange.conflictsWith(from)) {
       throw new RedisError('CLUSTERDOWN this node goes by another layout of that version');
     }

@@ -160,7 +160,10 @@ export class Dispatcher implements Dispatch {
   ): Later<Reply> {
     if (session.replies === 'on') return this.#admit(session, entry, args, sinceMs);
     if (session.replies === 'skip') session.replies = 'skipping';
-    return quieted(session, this.#admit(session, entry, args, sinceMs));
+    const reply = this.#admit(session, entry, args, sinceMs);
+    // What a pause holds may be the command that turns replies on.
+    const isHeld = session.isPaused && session.replies === 'off';
+    return isHeld ? after(reply, (late) => quieted(session, late)) : quieted(session, reply);
   }
 
   /** Over a ring: when it can no longer overtake an earlier command on one of its keys. */

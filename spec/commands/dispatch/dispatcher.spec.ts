@@ -241,6 +241,21 @@ describe('CLIENT PAUSE', () => {
     expect(frame.now(other, 'PING')).to.equal('+PONG');
   });
 
+  it('leaves its answer to a command that turns replies on again', async () => {
+    for (const [line, wanted] of [
+      ['client reply on', '+OK'],
+      ['reset', '+RESET'],
+    ] as const) {
+      const frame = new Frame();
+      const quiet = frame.connect();
+      frame.start(quiet, 'client reply off');
+      frame.now(frame.connect(), 'client pause 100');
+      const reply = frame.run(quiet, line);
+      await frame.time.advance(100);
+      expect(await reply).to.equal(wanted);
+    }
+  });
+
   it('WRITE holds what may write, and what its client sends behind that', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
