@@ -248,7 +248,7 @@ describe('CLIENT PAUSE', () => {
     ] as const) {
       const frame = new Frame();
       const quiet = frame.connect();
-      frame.start(quiet, 'client reply off');
+      void frame.start(quiet, 'client reply off');
       frame.now(frame.connect(), 'client pause 100');
       const reply = frame.run(quiet, line);
       await frame.time.advance(100);
