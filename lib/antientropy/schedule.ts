@@ -13,8 +13,8 @@ import type { SyncPorts } from './sync-ports.ts';
 export interface ScheduleOptions {
   /** Counts events after which copies may differ. */
   troubles(): number;
-  /** Whether this node is about to delete what it holds, of which nothing may leave it. */
-  isEmptying(): boolean;
+  /** Whether this node may run on an old disk, of which nothing may leave it. */
+  mayBeOld(): boolean;
   /** Told how much of it the comparisons with all other owners have mended. */
   readonly damage: { readonly count: number; mendedCount: number };
 }
@@ -89,7 +89,7 @@ export class Schedule {
   #look(): void {
     this.#follow();
     if (this.#running !== undefined || !this.#ports.trees.complete) return;
-    if (this.#service.partner !== undefined || this.#options.isEmptying()) return;
+    if (this.#service.partner !== undefined || this.#options.mayBeOld()) return;
     const nowMs = this.#ports.system.clock.monotonicMs();
     const due = [...this.#partners].filter(
       ([peer, { dueAtMs }]) => dueAtMs <= nowMs && this.#ports.ring.isUp(peer),

@@ -30,7 +30,7 @@ const searchMs = 5000;
 
 export class Handoff {
   readonly #parts: HandoffParts;
-  readonly #isEmptying: () => boolean;
+  readonly #mayBeOld: () => boolean;
   readonly #running = new Map<number, Promise<unknown>>();
   #timer: Timer | undefined;
   #searching: Promise<void> | undefined;
@@ -39,10 +39,10 @@ export class Handoff {
   readonly #searched = new Map<string, readonly Layout[]>();
   #stopped = false;
 
-  /** `isEmptying`: whether the hints are those of an old disk (refill.ts). */
-  constructor(parts: HandoffParts, isEmptying: () => boolean) {
+  /** `mayBeOld`: whether the hints may be those of an old disk (refill.ts). */
+  constructor(parts: HandoffParts, mayBeOld: () => boolean) {
     this.#parts = parts;
-    this.#isEmptying = isEmptying;
+    this.#mayBeOld = mayBeOld;
   }
 
   start(): void {
@@ -118,7 +118,7 @@ export class Handoff {
         const page = await hints.page(target, from, inFlightMax);
         const last = page.at(-1);
         if (last === undefined) return haveGone;
-        if (this.#isEmptying()) break;
+        if (this.#mayBeOld()) break;
         from = last.place.storageKey;
         const gone = await Promise.all(page.map(handOver));
         haveGone &&= gone.every((hasGone) => hasGone);

@@ -39,6 +39,7 @@ export class Movement {
   /** Settles once all writes that began under an older layout are committed. */
   #barrier: Later<void> = undefined;
   #version: number;
+  #isJudged = false;
 
   constructor(parts: MovementParts, topology: Topology, options: MovementOptions) {
     const { ring } = parts;
@@ -46,9 +47,10 @@ export class Movement {
     this.#topology = topology;
     this.#options = options;
     this.#version = ring.version;
-    this.#handoff = new Handoff(parts, () => this.isEmptying);
+    this.#handoff = new Handoff(parts, () => this.mayBeOld);
     this.#transfers = new Transfers(parts, {
       databases: topology.identity.databases,
+      mayBeOld: () => this.mayBeOld,
       barrier: () => this.#barrier,
     });
     this.#filling = new Filling(parts, {
@@ -71,7 +73,7 @@ export class Movement {
 
   get #mayDrop(): boolean {
     const isAtRest = !this.#topology.isChanging && !this.#parts.ring.isDisputed;
-    return isAtRest && this.#options.hasRetired() && !this.#refill.isEmptying;
+    return isAtRest && this.#options.hasRetired() && !this.mayBeOld;
   }
 
   start(): void {
@@ -93,8 +95,8 @@ export class Movement {
   }
 
   /**
-   * A process that waited to empty its disk may have taken a layout meanwhile. The members see that
-   * this node fills itself, take it for emptied, and report nothing.
+   * A process that waited to empty its disk may have taken a layout meanwhile. Older members see
+   * that this node fills itself, take it for emptied, and report nothing.
    */
   async resumeEmptying(): Promise<void> {
     if (await isOldDisk(this.#parts.store)) this.#refill.begin();
@@ -103,6 +105,19 @@ export class Movement {
   /** Whether this node is about to delete everything it holds. */
   get isEmptying(): boolean {
     return this.#refill.isEmptying;
+  }
+
+  /** Every member has taken a ping of this process, or has had the time to refuse one. */
+  judged(): void {
+    this.#isJudged = true;
+  }
+
+  /**
+   * Whether the disk may be an old copy. Its records and hints are then not handed on: a member
+   * that has started since does not remember the disk, and would take them.
+   */
+  get mayBeOld(): boolean {
+    return !this.#isJudged || this.isEmptying;
   }
 
   /** Called when a member answers again. */

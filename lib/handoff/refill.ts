@@ -37,6 +37,8 @@ export interface RefillOptions {
   emptied(): Later<void>;
 }
 
+export const mayBeOldDisk = 'BUSY this node does not know yet whether its disk is up to date';
+
 const lookMs = 500;
 /** A twin has been heard by then. */
 const twinMs = 2000;

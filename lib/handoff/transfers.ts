@@ -19,6 +19,7 @@ import {
 } from '../replica/record-pages.ts';
 import { slotCount } from '../ring/slots.ts';
 import type { PeerId } from '../transport/transport.ts';
+import { mayBeOldDisk } from './refill.ts';
 import {
   decodeTransfer,
   encodePage,
@@ -33,6 +34,8 @@ type TransferParts = Pick<
 
 export interface TransfersOptions {
   readonly databases: number;
+  /** Whether the records may be those of an old disk (refill.ts). */
+  mayBeOld(): boolean;
   /**
    * Settles once all writes that began before this node adopted its newest layout are committed.
    */
@@ -116,6 +119,7 @@ export class Transfers {
    */
   #refuse(from: PeerId, { version, slots }: TransferRequest): void {
     const { ring } = this.#parts;
+    if (this.#options.mayBeOld()) throw new RedisError(mayBeOldDisk);
     if (ring.version < version) {
       throw new RedisError(`ERR layout ${version} is not adopted here, ${ring.version} is`);
     }

@@ -45,13 +45,13 @@ export class DiskMemory {
   readonly #peers = new Map<PeerId, Known>();
 
   /**
-   * False if the disk has gone back; the node must fill itself anew. `sentAfterMs`: a moment at
-   * which the peer had not said this yet.
+   * False if the disk has gone back; the node must fill itself anew. `isEmptied`: this process has
+   * deleted what it found. `sentAfterMs`: a moment at which the peer had not said this yet.
    */
   accepts(
     peer: PeerId,
     disk: DiskState,
-    isRefilling: boolean,
+    isEmptied: boolean,
     nowMs: number,
     sentAfterMs = nowMs,
   ): boolean {
@@ -64,7 +64,7 @@ export class DiskMemory {
       return true;
     }
     const before = known?.settled ?? 0;
-    if (opened < before && !isRefilling) return known?.goneAtMs === undefined;
+    if (opened < before && !isEmptied) return known?.goneAtMs === undefined;
     // A disk that is being filled anew counts on from its copy, which must not be taken again.
     const settled = Math.min(before, opened + 1);
     this.#peers.set(peer, { nonce, opened, settled, marks: [], goneAtMs: undefined });

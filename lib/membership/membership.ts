@@ -55,6 +55,8 @@ export interface MembershipOptions {
 /** What a ping says of its sender. */
 export interface Said {
   readonly disk: DiskState;
+  /** The process has deleted all that it found on its disk. */
+  readonly isEmptied: boolean;
   readonly trackers: Trackers;
   /** The ping was certainly sent after this moment of the own clock. */
   readonly sentAfterMs: number;
@@ -218,7 +220,7 @@ export class Membership {
    * Takes what a member said in a ping. Throws a RedisError if it is one of two processes under its
    * id.
    */
-  heard(peer: PeerId, { disk, trackers, sentAfterMs }: Said): void {
+  heard(peer: PeerId, { disk, isEmptied, trackers, sentAfterMs }: Said): void {
     const { topology, addresses } = this.#belonging;
     const { nonce } = disk;
     const nowMs = this.#ports.system.clock.monotonicMs();
@@ -231,8 +233,7 @@ export class Membership {
       addresses.distrust(peer);
       throw new RedisError(twinRefusal);
     }
-    const isRefilling = trackers.complete < trackers.reading;
-    if (!this.#disks.accepts(peer, disk, isRefilling, nowMs, sentAfterMs)) {
+    if (!this.#disks.accepts(peer, disk, isEmptied, nowMs, sentAfterMs)) {
       throw new RedisError(oldDiskRefusal);
     }
     if (addresses.trustAgain(peer)) this.#hearAgain(peer);

@@ -57,6 +57,7 @@ export class Topology {
   #completeBefore: number;
   /** This process has seen a layout retire, and not yet that all members have retired it. */
   #hasRetired = false;
+  #isEmptied = false;
   #adopting: Deferred<void> | undefined;
   #known: { readonly members?: readonly Member[]; readonly ids: ReadonlySet<PeerId> } = {
     ids: new Set(),
@@ -253,8 +254,14 @@ export class Topology {
       (table) => ({ ...table, pending: partitionsOwned(this.newest, this.selfId) }),
       () => {
         this.#completeBefore = this.reading.version - 1;
+        this.#isEmptied = true;
       },
     );
+  }
+
+  /** Whether this process has called `refill`. A disk that was never emptied may lack data too. */
+  get isEmptied(): boolean {
+    return this.#isEmptied;
   }
 
   /** Whether this node still lacks data for the layout that is read from. */

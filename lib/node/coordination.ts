@@ -86,7 +86,7 @@ export class Coordination {
       trees: needed.trees,
       dead: needed.sweeper.dead,
       refuse: (peer) => this.refusals.check(peer, 'read'),
-      isEmptying: () => this.#movement.isEmptying,
+      mayBeOld: () => this.#movement.mayBeOld,
       isAtRest: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
       isQuietSince: (atMs) => this.#movement.isQuietSince(atMs),
@@ -225,6 +225,7 @@ export class Coordination {
     ];
     adviseOnSize(this.#parts);
     await this.#firstVerdicts();
+    this.#movement.judged();
     this.#time.begin();
     this.#time.compare();
     await succession.start();

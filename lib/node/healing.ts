@@ -13,10 +13,12 @@ import { ReaperService } from '../antientropy/reaper-service.ts';
 import { Schedule } from '../antientropy/schedule.ts';
 import { Scrub } from '../antientropy/scrub.ts';
 import type { SyncPorts, SyncRing } from '../antientropy/sync-ports.ts';
+import { RedisError } from '../base/errors.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
 import type { RingView } from '../coordinator/succession/ring-view.ts';
 import { mend, trade } from '../coordinator/writes/record-trade.ts';
+import { mayBeOldDisk } from '../handoff/refill.ts';
 import type { DeadElements } from '../replica/dead-elements.ts';
 import type { PagedRecord } from '../replica/record-pages.ts';
 import type { Layout } from '../ring/layout.ts';
@@ -31,7 +33,7 @@ export interface HealingOptions {
   /** Throws a RedisError if nothing of that node is to be taken. */
   refuse(peer: PeerId): void;
   /** See `ScheduleOptions`. */
-  isEmptying(): boolean;
+  mayBeOld(): boolean;
   /** One layout is active, and all members that are up use it. */
   isAtRest(): boolean;
   /** All that may hold or send something: the members, and nodes that are leaving. */
@@ -50,7 +52,7 @@ export class Healing {
   readonly #ring: RingView;
 
   constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
-    const { trees, dead, refuse, isEmptying } = options;
+    const { trees, dead, refuse, mayBeOld } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;
     this.#ring = ring;
@@ -60,13 +62,16 @@ export class Healing {
       ...{ system, transport, background, trees, reader },
       counts: counts.sync,
       ring: new SharedPartitions(ring),
-      refuse,
+      refuse: (peer) => {
+        refuse(peer);
+        if (mayBeOld()) throw new RedisError(mayBeOldDisk);
+      },
       trade: (peer, place) => trade(parts, memberOf(peer), place),
       mend: (place) => mend(parts, place),
     };
     const { damage } = parts;
     const troubles = (): number => damage.count + hints.refused;
-    this.#schedule = new Schedule(ports, { damage, troubles, isEmptying });
+    this.#schedule = new Schedule(ports, { damage, troubles, mayBeOld });
     this.#scrub = new Scrub(ports);
     const reaperPorts: ReaperPorts = {
       ...{ system, transport, background, store, replica, trees, refuse },

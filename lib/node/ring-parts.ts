@@ -132,7 +132,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     bootNonce: store.bootNonce,
     databases: topology.identity.databases,
     trackers: () => ({ ...topology.trackers, oldest: retirement.oldest }),
-    disk: () => ({ opened, synced: store.syncedBatch }),
+    disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
     heard: (member, said) => membership.heard(ring.idOf(member), said),
     term: () => succession.term,
     nearestMs: () => membership.health.nearestMs,

@@ -28,7 +28,7 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
     ring: { version: 1, partitions: 64, coOwners: ['b'], sharedWith: () => [0], isUp: () => true },
   };
   new Schedule(ports as unknown as SyncPorts, {
-    isEmptying: () => false,
+    mayBeOld: () => false,
     troubles,
     damage: { count: 0, mendedCount: 0 },
   }).start();

@@ -14,10 +14,11 @@ import { VirtualTime } from '../sim/virtual-time.ts';
 const databases = 3;
 
 /**
- * Without what has been added since: abilities, term, the time of the ring, the nearest member, and
- * what all can do.
+ * Without what has been added since: abilities, term, the time of the ring, the nearest member,
+ * what all can do, and whether the disk is damaged or emptied.
  */
-const firstRelease = (body: Buffer): Buffer => body.subarray(0, -2 * varintBytes(ownAbilities) - 9);
+const firstRelease = (body: Buffer): Buffer =>
+  body.subarray(0, -2 * varintBytes(ownAbilities) - 10);
 
 describe('a ping', () => {
   let rigs: readonly ReplicaRig[];
@@ -26,6 +27,7 @@ describe('a ping', () => {
   let heard: (readonly [number, Said])[];
   let announced: (readonly [number, Announced])[];
   let nearestMs: number | undefined;
+  let isEmptied: boolean;
 
   beforeEach(async () => {
     time = new VirtualTime(1);
@@ -34,6 +36,7 @@ describe('a ping', () => {
     heard = [];
     announced = [];
     nearestMs = 3;
+    isEmptied = false;
   });
 
   afterEach(async () => {
@@ -50,7 +53,7 @@ describe('a ping', () => {
       bootNonce: 2 ** 47 + index,
       databases: told,
       trackers: () => trackers,
-      disk: () => ({ opened: 2 ** 40, synced: 7 }),
+      disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied }),
       heard: (member, said) => heard.push([member, said]),
       announced: (member, said) => announced.push([member, said]),
       term: () => 3,
@@ -63,10 +66,23 @@ describe('a ping', () => {
   it('tells the process it comes from, and how far that is with the layouts', () => {
     pings(0).hear(4, pings(1).body(), 123);
     const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
-    expect(heard).to.deep.equal([[4, { disk, trackers, sentAfterMs: 123 }]]);
+    expect(heard).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
     trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
     pings(0).hear(4, pings(1).body(), 124);
     expect(heard[1]?.[1].trackers).to.deep.equal(trackers);
+  });
+
+  it('tells whether its disk was emptied; of an older node that is taken for so while it fills', () => {
+    for (const complete of [6, 7]) {
+      for (isEmptied of [false, true]) {
+        trackers = { ...trackers, complete };
+        const body = pings(1).body();
+        pings(0).hear(4, body, 0);
+        pings(0).hear(4, firstRelease(body), 0);
+        const told = heard.splice(0).map(([, said]) => said.isEmptied);
+        expect(told).to.deep.equal([isEmptied, complete < trackers.reading]);
+      }
+    }
   });
 
   it('tells of every flush, so that a node that missed it hears of it', async () => {

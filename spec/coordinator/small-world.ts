@@ -302,7 +302,11 @@ export class SmallNode {
       new Gates(),
     );
     new PeerService(this.parts, this.operations, new Gates(), { refuse }).start();
-    new Transfers(this.parts, { databases: 3, barrier: () => undefined }).start();
+    new Transfers(this.parts, {
+      databases: 3,
+      mayBeOld: () => false,
+      barrier: () => undefined,
+    }).start();
     this.filling.start();
     this.offload.start();
     this.handoff.start();

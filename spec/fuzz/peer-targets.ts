@@ -171,7 +171,7 @@ const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   bootNonce: 5,
   databases: 16,
   trackers: () => ({ adopted: 8, complete: 7, reading: 7, oldest: 7 }),
-  disk: () => ({ opened: 2 ** 40, synced: 7 }),
+  disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied: false }),
   heard: () => undefined,
   announced: () => undefined,
   term: () => 1,

@@ -274,7 +274,7 @@ async function memberOf(
     onPing: (member, body, sentAfterMs) => {
       const [nonce, trackers] = JSON.parse(body.toString()) as [number, Said['trackers']];
       const disk = { nonce, opened: 0, synced: 0 };
-      membership.heard(ids[member] ?? '', { disk, trackers, sentAfterMs });
+      membership.heard(ids[member] ?? '', { disk, isEmptied: false, trackers, sentAfterMs });
     },
     numberOf,
     diskWentBack: () => system.log.notice('fills itself anew'),

@@ -10,7 +10,7 @@ const longMs = 200_000;
 const restored = 1;
 
 async function filledRing(nodes: number): Promise<SimRing> {
-  const ring = await new SimRing(9, { nodes }).found();
+  const ring = await new SimRing(9, { nodes, machines: nodes + 1 }).found();
   for (const key of keys) await ring.run(0, 'SET', key, 'old');
   await ring.time.advance(2000);
   return ring;
@@ -29,8 +29,16 @@ function restore(ring: SimRing, backup: SimMachine): void {
   void ring.start(restored);
 }
 
-async function isChanging(ring: SimRing): Promise<boolean> {
-  return (await ring.info(restored)).get('ring_transition') !== '0';
+async function isChanging(ring: SimRing, node = restored): Promise<boolean> {
+  return (await ring.info(node)).get('ring_transition') !== '0';
+}
+
+async function until(ring: SimRing, isSo: () => Promise<boolean>): Promise<void> {
+  for (let ms = 0; ms < 20_000; ms += 1) {
+    if (await isSo()) return;
+    await ring.time.advance(1);
+  }
+  expect.fail('the moment has not come');
 }
 
 async function expectChanged(ring: SimRing): Promise<void> {
@@ -55,15 +63,67 @@ describe('a node with a restored disk', () => {
     await expectChanged(ring);
   });
 
+  it('brings nothing back from a copy that was taken while it filled itself', async () => {
+    const ring = await filledRing(3);
+    const first = ring.clone(restored);
+    for (const key of kept) await ring.run(0, 'SET', key, 'old');
+    await ring.time.advance(longMs);
+    restore(ring, first);
+    await ring.time.advance(1500);
+    await until(ring, async () => {
+      const info = await ring.info(restored);
+      return info.get('transfer_partitions_pending') !== '0' && info.get('records') === '40';
+    });
+    ring.crash(restored, 'process');
+    const backup = ring.clone(restored);
+    void ring.start(restored);
+    await ring.time.advance(10_000);
+    await changeAll(ring, longMs);
+    restore(ring, backup);
+    await expectChanged(ring);
+  });
+
+  it('hands nothing to a member that has restarted, while one that remembers is slow', async () => {
+    const ring = await filledRing(3);
+    const backup = ring.clone(restored);
+    await changeAll(ring, longMs);
+    ring.crash(restored, 'process');
+    ring.crash(0, 'process');
+    void ring.start(0);
+    await ring.time.advance(5000);
+    ring.pause(2);
+    restore(ring, backup);
+    await ring.time.advance(700);
+    ring.resume(2);
+    await expectChanged(ring);
+  });
+
+  it('hands nothing to a node that joins meanwhile', async () => {
+    const ring = await filledRing(3);
+    const backup = ring.clone(restored);
+    await changeAll(ring, longMs);
+    void ring.join(3, [0]);
+    await until(ring, () => isChanging(ring, 0));
+    ring.crash(restored, 'process');
+    ring.cut(2, 3);
+    ring.cut(3, 2);
+    await ring.time.advance(3000);
+    ring.crash(3, 'process');
+    void ring.start(3);
+    await ring.time.advance(3000);
+    restore(ring, backup);
+    await ring.time.advance(5000);
+    ring.mend(2, 3);
+    ring.mend(3, 2);
+    await expectChanged(ring);
+  });
+
   for (const nodes of [3, 4]) {
     for (const ageMs of [0, longMs]) {
       it(`ends a LEAVE that its copy was in the middle of (${nodes} nodes, ${ageMs} ms)`, async () => {
         const ring = await filledRing(nodes);
         void ring.begin(0, ring.session(0), 'DYN.RING', 'LEAVE', `n${nodes}`);
-        for (let ms = 0; ms < 5000 && !(await isChanging(ring)); ms += 1) {
-          await ring.time.advance(1);
-        }
-        expect(await isChanging(ring)).to.equal(true);
+        await until(ring, () => isChanging(ring));
         const backup = ring.clone(restored);
         await ring.time.advance(40_000);
         ring.crash(nodes - 1, 'process');

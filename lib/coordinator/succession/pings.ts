@@ -10,13 +10,15 @@
  *   oldest | batch opened with u48 | batch synced u48 | varint n | n times flush stamp (7) |
  *   varint abilities | varint term (terms.ts) | time of the ring u48 (ms) | varint 1 + round trip
  *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have |
- *   u8 1 if it may lack records that it has held (common/damage.ts)
+ *   u8 1 if it may lack records that it has held (common/damage.ts) | u8 1 if this process has
+ *   emptied its disk (handoff/refill.ts)
  *
  * Nodes of the first release send nothing behind the flush stamps and ignore what is there, so this
  * is where a ping grows.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import type { Stamp } from '../../causal/record.ts';
 import type { DiskState } from '../../membership/disk-memory.ts';
 import type { Said } from '../../membership/membership.ts';
 import type { RingClock } from '../../membership/ring-clock.ts';
@@ -31,7 +33,7 @@ export interface PingsOptions {
   readonly databases: number;
   /** How far this node is with the layouts. */
   trackers(): Trackers;
-  disk(): Omit<DiskState, 'nonce'>;
+  disk(): Omit<DiskState, 'nonce'> & Pick<Said, 'isEmptied'>;
   /** Told of what is in every ping of a member. */
   heard(member: number, said: Said): void;
   /** Whether this node coordinates. */
@@ -81,7 +83,7 @@ export class Pings {
       this.#encoded = writer.done();
     }
     const { adopted, complete, reading, oldest } = this.#options.trackers();
-    const { opened, synced } = this.#options.disk();
+    const { opened, synced, isEmptied } = this.#options.disk();
     return new ByteWriter(64 + 8 * this.#options.databases)
       .byte(version)
       .u48(this.#options.bootNonce)
@@ -99,6 +101,7 @@ export class Pings {
       .varint(Math.ceil((this.#options.nearestMs() ?? -1) + 1))
       .varint(this.#options.common())
       .byte(this.#options.isDamaged() ? 1 : 0)
+      .byte(isEmptied ? 1 : 0)
       .done();
   }
 
@@ -109,12 +112,8 @@ export class Pings {
     const [adopted, complete] = [reader.varint(), reader.varint()];
     const trackers = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
-    this.#options.heard(member, { disk, trackers, sentAfterMs });
-    const databases = reader.varint();
-    for (let db = 0; db < databases; db += 1) {
-      const stamp = reader.stamp();
-      if (db < this.#options.databases) this.#replica.hearFlush(db, stamp);
-    }
+    const flushStamps: Stamp[] = [];
+    for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
     const said = readAbilities(reader);
     // Members that know no ring time go by their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
@@ -122,6 +121,12 @@ export class Pings {
     const nearestMs = nearest === 0 ? undefined : nearest - 1;
     const common = reader.isAtEnd ? 0 : reader.varint();
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
+    // Older nodes do not say it. One that fills itself has mostly been emptied before.
+    const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
+    this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
+    for (const [db, stamp] of flushStamps.slice(0, this.#options.databases).entries()) {
+      this.#replica.hearFlush(db, stamp);
+    }
     const isServing = coordinatesIn(said.term);
     this.#clock.hear(member, { wallMs, ringMs, isServing }, sentAfterMs);
     this.#options.announced(member, { nonce, ...said, nearestMs, common, isDamaged });
