@@ -8,7 +8,8 @@
  * It begins only when enough other owners of all its partitions can be reached, and not if the
  * process that has written what this disk lacks still lives, on a copy of the directory. Until it
  * is filled it accepts copies of writes, but neither answers reads nor coordinates. Until it is
- * empty it sends no records and no hints: a member that has restarted would take them.
+ * empty it sends no records and no hints: a member that has restarted would take them. Nor does any
+ * node after its start, until the members have had the time to refuse its disk (movement.ts).
  *
  * The others know the disk by the number of its last batch. That grows with every start, and with
  * what is deleted here: a process that is killed meanwhile would leave a disk that looks as new as

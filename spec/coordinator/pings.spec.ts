@@ -72,7 +72,7 @@ describe('a ping', () => {
     expect(heard[1]?.[1].trackers).to.deep.equal(trackers);
   });
 
-  it('tells whether its disk was emptied; of an older node that is taken for so while it fills', () => {
+  it('tells whether its disk was emptied; an older node counts as emptied while it refills', () => {
     for (const complete of [6, 7]) {
       for (isEmptied of [false, true]) {
         trackers = { ...trackers, complete };

@@ -121,7 +121,7 @@ export class Pings {
     const nearestMs = nearest === 0 ? undefined : nearest - 1;
     const common = reader.isAtEnd ? 0 : reader.varint();
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
-    // Older nodes do not say it. One that fills itself has mostly been emptied before.
+    // Older nodes do not say it, and count as emptied while they fill themselves anew.
     const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
     this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
     for (const [db, stamp] of flushStamps.slice(0, this.#options.databases).entries()) {
