@@ -32,7 +32,7 @@ export class Pause {
 
   /** How many connections wait. */
   get count(): number {
-    return this.#waiting.size;
+    return [...this.#waiting].filter((session) => !session.isGone).length;
   }
 
   /** Whether this command has to wait for `over`. */

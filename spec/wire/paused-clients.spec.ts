@@ -17,6 +17,7 @@ describe('a client that closes its connection in a pause', () => {
       await until('the pop is held', async () => /flags=b/.test(await listed()));
       worker.end();
       await until('the worker is gone', async () => !/cmd=blpop/.test(await listed()));
+      expect(await client.info('clients')).to.contain('blocked_clients:0\r');
     } finally {
       worker.destroy();
       await client.call('CLIENT', 'UNPAUSE');
