@@ -1,15 +1,15 @@
 /**
  * The keys that a connection has written, for WAIT, which answers how many members hold the key
  * that the fewest hold. A key that all members hold is forgotten. The number of keys is limited;
- * for further ones only the W of their writes is known, so WAIT answers no more than that from then
- * on. The answer is always a lower bound.
+ * further ones may lie in any slot, so WAIT then asks about all slots, until each was seen at all
+ * its owners. The answer is always a lower bound.
  *
  * Every connection that writes has one, so it is kept small: a key is one string.
  */
-import { fromMapKey } from '../base/bytes.ts';
+import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import { keyText } from '../units/unit.ts';
+import { slotCount } from '../ring/slots.ts';
 
 export const writtenKeysMax = 1000;
 const writtenBytesMax = 256 * 1024;
@@ -18,8 +18,10 @@ export class WrittenKeys {
   /** By place: how many members were seen to hold the key since it was last written. */
   readonly #holders = new Map<string, number>();
   #bytes = 0;
-  /** The fewest holders of keys that there was no room for. */
-  #holdersOfOthers = Number.POSITIVE_INFINITY;
+  /** The lowest W of keys that there was no room for. */
+  #wOfOthers = Number.POSITIVE_INFINITY;
+  /** With such keys: how many members were seen to hold each slot since the last write. */
+  #holdersOfSlots: Uint8Array | undefined;
   /** The lowest W of all writes. */
   #leastW = Number.POSITIVE_INFINITY;
   /** Counts writes: an answer from before a write says nothing about it. */
@@ -28,31 +30,53 @@ export class WrittenKeys {
   /** A write of the key begins, which will wait for `w` copies. The key is borrowed. */
   note(db: number, key: Buffer, w: number): void {
     this.#leastW = Math.min(this.#leastW, w);
-    // This changes nothing, and connections that write so many keys seldom use WAIT.
-    if (w >= this.#holdersOfOthers) return;
-    const text = keyText(db, key);
+    this.#holdersOfSlots = undefined;
+    // The slots stand for this key too, and connections that write so many seldom use WAIT.
+    if (w >= this.#wOfOthers) return;
+    const text = `${db}:${mapKey(key)}`;
     this.#writes += 1;
     if (this.#holders.has(text)) this.#holders.set(text, 0);
     else if (this.#holders.size < writtenKeysMax && this.#bytes + text.length <= writtenBytesMax) {
       this.#holders.set(text, 0);
       this.#bytes += text.length;
-    } else this.#holdersOfOthers = Math.min(this.#holdersOfOthers, w);
+    } else this.#wOfOthers = w;
   }
 
   /** The fewest members that were seen to hold a key, out of `membersCount`. */
   fewestHolders(membersCount: number): number {
-    let fewest = Math.min(membersCount, this.#holdersOfOthers);
+    let fewest = membersCount;
+    for (const count of this.#holdersOfSlots ?? [this.#wOfOthers]) fewest = Math.min(fewest, count);
     for (const count of this.#holders.values()) fewest = Math.min(fewest, count);
     return fewest;
   }
 
-  /** Asks for the keys that fewer than `enough` were seen to hold. */
+  /** Asks for the keys and slots that fewer than `enough` were seen to hold. */
   async ask(coordinator: Coordinator, enough: number, membersCount: number): Promise<void> {
     const asked: Promise<void>[] = [];
     for (const [text, count] of this.#holders) {
       if (count < enough) asked.push(this.#askFor(coordinator, text, membersCount));
     }
+    if (this.#wOfOthers < enough) asked.push(this.#askForSlots(coordinator, enough, membersCount));
     await Promise.all(asked);
+  }
+
+  async #askForSlots(
+    coordinator: Coordinator,
+    enough: number,
+    membersCount: number,
+  ): Promise<void> {
+    this.#holdersOfSlots ??= new Uint8Array(slotCount).fill(this.#wOfOthers);
+    const holders = this.#holdersOfSlots;
+    const wanted = Math.min(enough, membersCount);
+    const slots = [...holders.keys()].filter((slot) => (holders[slot] ?? 0) < wanted);
+    const counts = slots.length > 0 ? await coordinator.holdersOfSlots(slots, this.#wOfOthers) : [];
+    if (holders !== this.#holdersOfSlots) return;
+    for (const [at, slot] of slots.entries()) {
+      holders[slot] = Math.max(holders[slot] ?? 0, counts[at] ?? 0);
+    }
+    if (holders.some((count) => count < membersCount)) return;
+    this.#holdersOfSlots = undefined;
+    this.#wOfOthers = Number.POSITIVE_INFINITY;
   }
 
   async #askFor(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {

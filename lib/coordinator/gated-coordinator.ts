@@ -119,6 +119,10 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.holders(db, key, w);
   }
 
+  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+    return this.#inside.holdersOfSlots(slots, w);
+  }
+
   owners(db: number, key: Buffer): readonly string[] {
     return this.#inside.owners(db, key);
   }

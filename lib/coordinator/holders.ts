@@ -10,6 +10,7 @@ import type { AskingParts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { type KnowledgeParts, knowledgeOfAll, requestFor } from './explain.ts';
 import { decodeReadAnswer } from './reads/read-messages.ts';
+import { holdersAmong } from './slot-holders.ts';
 
 type HolderParts = AskingParts & KnowledgeParts;
 
@@ -50,14 +51,10 @@ function holdsAllOf(whole: Record, record: Record, flushStamp: Stamp): boolean {
   return hasSeenAll && count(record) === count(whole);
 }
 
-/**
- * The record of a key says nothing of its elements. Owners that hold the same in the whole slot
- * have them, if they are too many to be only those that have not acknowledged.
- */
+/** The record of a key says nothing of its elements, but the hash of its slot does. */
 async function holdersOfElements(parts: HolderParts, place: Place, w: number): Promise<number> {
   const known = await knowledgeOfAll(parts, place);
   const owners = parts.ring.ownersOf(place.slot);
   const hashes = owners.flatMap((owner) => known.get(owner)?.slotHash ?? []);
-  const alike = hashes.map((hash) => hashes.filter((other) => other === hash).length);
-  return Math.max(w, ...alike.filter((count) => count + w > owners.length));
+  return holdersAmong(hashes, owners.length, w);
 }

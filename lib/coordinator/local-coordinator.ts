@@ -181,6 +181,10 @@ export class LocalCoordinator implements Coordinator {
     return 1;
   }
 
+  holdersOfSlots(slots: readonly number[]): readonly number[] {
+    return slots.map(() => 1);
+  }
+
   owners(): readonly string[] {
     return [this.#options.nodeName()];
   }

@@ -22,6 +22,7 @@ import {
   ownCounts,
   ownPage,
 } from './ring-scan.ts';
+import { ownSlotHashes } from './slot-holders.ts';
 import { answerEach } from './writes/bundled-forwards.ts';
 import { ForwardService } from './writes/forward-service.ts';
 import { KeepService } from './writes/keep-service.ts';
@@ -79,6 +80,7 @@ export class PeerService {
       const { dbs, stamp } = decodeFlush(body);
       return after(replica.flush(dbs, stamp), () => emptyBytes);
     });
+    this.#handle(peerKinds.slotHashes, 'read', ({ body }) => ownSlotHashes(this.#parts, body));
     this.#handle(peerKinds.explain, 'read', ({ body }) => {
       const head = decodeRead(body);
       return ownKnowledge(this.#parts, head.place).then((known) =>

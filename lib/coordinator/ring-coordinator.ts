@@ -33,6 +33,7 @@ import { countSiblings, type DigestReads, shownOf } from './reads/digest-reads.t
 import { QuorumRead } from './reads/quorum-read.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
+import { holdersOfSlots } from './slot-holders.ts';
 import type { Ticket } from './succession/hold-back.ts';
 import { ceased, timesAnew } from './succession/succession.ts';
 import type { Cohort } from './succession/under-way.ts';
@@ -249,6 +250,10 @@ export class RingCoordinator implements Coordinator {
 
   holders(db: number, key: Buffer, w: number): Later<number> {
     return holders(this.#parts, this.#parts.locator.locate(db, key), w);
+  }
+
+  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+    return holdersOfSlots(this.#parts, slots, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {

@@ -46,4 +46,8 @@ export class SlotSet {
     }
     return slotCount;
   }
+
+  *[Symbol.iterator](): IterableIterator<number> {
+    for (let slot = this.nextFrom(0); slot < slotCount; slot = this.nextFrom(slot + 1)) yield slot;
+  }
 }

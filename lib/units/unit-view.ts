@@ -267,6 +267,10 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#ground.outside.holders(db, key, w);
   }
 
+  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+    return this.#ground.outside.holdersOfSlots(slots, w);
+  }
+
   owners(db: number, key: Buffer): readonly string[] {
     return this.#ground.outside.owners(db, key);
   }

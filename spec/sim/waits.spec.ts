@@ -1,5 +1,8 @@
 /** WAIT over a ring, behind each way in which a connection can write. */
 import { expect } from 'chai';
+import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
+import { writtenKeysMax } from '../../lib/commands/written-keys.ts';
+import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
@@ -82,5 +85,50 @@ describe('WAIT behind a change of elements', () => {
     expect(await run(['WAIT', 2, waitMs])).to.equal(1);
     ring.mend(first, third);
     expect(await run(['WAIT', 2, 30_000])).to.equal(2);
+  });
+});
+
+describe('WAIT behind more keys than a connection remembers', () => {
+  async function crowded(ring: SimRing, node: number): Promise<ReturnType<typeof clientAt>> {
+    const run = clientAt(ring, node);
+    const pairs = Array.from({ length: writtenKeysMax + 1 }, (_, at) => [`key ${at}`, at]);
+    expect(await run(['MSET', ...pairs.flat()])).to.equal('+OK');
+    return run;
+  }
+
+  async function ownersOf(ring: SimRing, key: string): Promise<readonly number[]> {
+    const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as readonly string[];
+    return names.map((name) => Number(name.slice(1)) - 1);
+  }
+
+  for (const nodes of [3, 5]) {
+    it(`counts the last owner of ${nodes} nodes only once it has the last write`, async () => {
+      const ring = await new SimRing(49, { nodes }).found();
+      const [first = 0, second = 0, third = 0] = await ownersOf(ring, 'last');
+      const run = await crowded(ring, second);
+      ring.withheld.add(syncKinds.roots);
+      await ring.time.advance(1000);
+      ring.cut(first, third);
+      await run(['SET', 'last', 1]);
+      expect(await run(['WAIT', 2, waitMs])).to.equal(1);
+      ring.mend(first, third);
+      ring.withheld.clear();
+      expect(await run(['WAIT', 2, 60_000])).to.equal(2);
+    });
+  }
+
+  it('does not count owners that are alike because a write is still a hint', async () => {
+    const ring = await new SimRing(50, { nodes: 5 }).found();
+    const owners = await ownersOf(ring, 'last');
+    const run = await crowded(ring, [0, 1, 2, 3, 4].find((node) => !owners.includes(node)) ?? 0);
+    await ring.time.advance(1000);
+    for (const owner of owners) await ring.time.run(ring.stop(owner));
+    await ring.time.advance(5000);
+    expect(await run(['SET', 'last', 1])).to.equal('+OK');
+    ring.withheld.add(peerKinds.replicate).add(peerKinds.replicateAll);
+    await ring.time.run(Promise.all(owners.map((owner) => ring.start(owner))));
+    expect(await run(['WAIT', 2, 10_000])).to.equal(1);
+    ring.withheld.clear();
+    expect(await run(['WAIT', 2, 120_000])).to.equal(2);
   });
 });

@@ -135,6 +135,13 @@ export class MemoryCoordinator implements Coordinator {
     return this.#answer(key, 'read', () => this.held.get(mapKey(key)) ?? this.#n);
   }
 
+  holdersOfSlots(slots: readonly number[]): readonly number[] {
+    const counts = new Map(
+      [...this.held].map(([key, count]) => [slotOf(Buffer.from(key, 'latin1')), count]),
+    );
+    return slots.map((slot) => counts.get(slot) ?? this.#n);
+  }
+
   ownPlace(): number {
     return 0;
   }

@@ -1,6 +1,6 @@
 /**
  * Message kinds of coordinators. The numbers are part of the wire format: append only. 1..9 belong
- * to `membership/`, 24, 25, 28 and 29 to `succession/`.
+ * to `membership/`, 24, 25, 28 and 29 to `succession/`, 30..39 to `antientropy/`.
  */
 export const peerKinds = {
   /** Merges a record into the receiver's. */
@@ -33,4 +33,6 @@ export const peerKinds = {
   elements: 26,
   /** As `forward`, for several plain SETs. */
   forwardAll: 27,
+  /** Asks for the receiver's hashes of some slots. */
+  slotHashes: 40,
 } as const;

@@ -116,15 +116,28 @@ describe('WAIT', () => {
     expect(await frame.run(session, 'wait 0 0')).to.equal(0);
   });
 
-  it('counts W for keys beyond those that it remembers', async () => {
+  it('goes by slots for keys beyond those that it remembers, until all members hold them', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
-    for (let at = 0; at < writtenKeysMax; at += 1) await frame.run(session, `SET k${at} v`);
-    expect(await frame.run(session, 'wait 2 0')).to.equal(2);
+    const waited = async (): Promise<unknown> => {
+      const reply = frame.start(session, 'wait 2 100');
+      await new Promise(setImmediate);
+      await frame.time.advance(100);
+      return reply;
+    };
     for (let at = 0; at <= writtenKeysMax; at += 1) await frame.run(session, `SET k${at} v`);
-    const reply = frame.start(session, 'wait 2 100');
-    await frame.time.advance(100);
-    expect(await reply).to.equal(1);
+    frame.coordinator.held.set(`k${writtenKeysMax}`, 2);
+    expect(await waited()).to.equal(1);
+    // Its slot has been seen at all members, but not since this write.
+    await frame.run(session, 'SET late v');
+    frame.coordinator.held.clear();
+    frame.coordinator.held.set('late', 2);
+    expect(await waited()).to.equal(1);
+    frame.coordinator.held.clear();
+    expect(await waited()).to.equal(2);
+    frame.coordinator.held.set('of another client', 2);
+    await frame.run(session, 'SET next v');
+    expect(await waited()).to.equal(2);
   });
 
   it('remembers no keys that are long together', async () => {
