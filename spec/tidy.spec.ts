@@ -82,6 +82,7 @@ const floors: ReadonlyMap<string, number> = new Map([
 /** What may come from outside, by file or folder; everything else imports nothing. */
 const packages: readonly (readonly [place: string, names: readonly string[]])[] = [
   ['lua/compiler/compile.ts', ['node:vm']],
+  ['base/hashable.ts', ['node:crypto']],
   ['lua/sha1.ts', ['node:crypto']],
   ['runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],
   ['runtime/process-view.ts', ['node:os', 'node:perf_hooks']],

@@ -108,9 +108,6 @@ export function sameBytes(a: Buffer, b: Buffer): boolean {
   return true;
 }
 
-/** V8 hashes longer strings by their length alone, so a `Map` compares all of one length. */
-export const hashedCharsMax = 16_383;
-
 /** The longest text of V8. */
 const textBytesMax = 2 ** 29 - 24;
 

@@ -6,7 +6,7 @@
  * They are listed in the order in which they came, as Redis does for short collections. An order
  * with ranks is made when it is first asked for, and kept from then on.
  */
-import { hashedCharsMax } from '../base/bytes.ts';
+import { hashedCharsMax } from '../base/hashable.ts';
 import { hashOf } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { MapStore } from './map-store.ts';

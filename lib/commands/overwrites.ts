@@ -2,8 +2,9 @@
  * The keys that commands only overwrite. What those hold makes no difference, so a unit of work may
  * write them while most of their owners are away, as a plain SET does (`UnitNeeds.ignores`).
  */
-import { mapKey } from '../base/bytes.ts';
+
 import { RedisError } from '../base/errors.ts';
+import { hashableKey } from '../base/hashable.ts';
 import type { ErrorReply } from '../protocol/reply.ts';
 import type { Place } from '../records/place.ts';
 import type { Key } from '../units/unit.ts';
@@ -27,10 +28,10 @@ function keysReadBy(
   watched: readonly Key[],
 ): ReadonlySet<string> | undefined {
   if (commands.some(readsOthers)) return undefined;
-  const read = new Set(watched.map(({ key }) => mapKey(key)));
+  const read = new Set(watched.map(({ key }) => hashableKey(key)));
   const overwritten = new Set<string>();
   for (const { entry, args } of commands) {
-    const keys = entry.keysOf(args).map(mapKey);
+    const keys = entry.keysOf(args).map(hashableKey);
     const into = entry.pathOf(args) === 'overwrite' ? overwritten : read;
     const used = replacesTarget.get(entry.fullName)?.(args) === true ? keys.slice(0, 1) : keys;
     for (const key of used) if (!overwritten.has(key)) into.add(key);
@@ -53,7 +54,7 @@ export class Overwrites {
 
   readonly ignores = ({ db, key }: Place): boolean => {
     this.#found ??= { read: keysReadBy(this.#commands(), this.#watched) };
-    return db === this.#db && this.#found.read?.has(mapKey(key)) === false;
+    return db === this.#db && this.#found.read?.has(hashableKey(key)) === false;
   };
 
   /** This command has failed. If it was to overwrite a key, those behind it would read that. */

@@ -12,9 +12,11 @@
  * old owner has not given up yet is among it. While members are down it is what the others hold,
  * scaled by the share of the places that they own.
  */
+
 import { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { mapKey, own } from '../base/bytes.ts';
+import { own } from '../base/bytes.ts';
+import { hashableKey } from '../base/hashable.ts';
 import { tallyExpiring, tallyLive } from '../records/tallies.ts';
 import { positionEnd, type RingEntry, type RingPage } from '../replica/scanner.ts';
 import type { Layout } from '../ring/layout.ts';
@@ -63,7 +65,7 @@ export async function scanRing(
     for (const entry of answer.entries) {
       if (entry.position >= next) break;
       if (!ring.ownersOf(slotAt(entry.position)).includes(member)) continue;
-      const id = mapKey(entry.key);
+      const id = hashableKey(entry.key);
       const other = winners.get(id);
       if (other === undefined || isNewer(entry, other)) winners.set(id, entry);
     }

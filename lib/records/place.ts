@@ -2,8 +2,10 @@
  * The place of a record: its slot, its keyed hash, and its key in the storage. The elements of a
  * collection lie behind the key that they belong to, and share its slot and `hash32`.
  */
+
 import type { ByteReader } from '../base/byte-reader.ts';
-import { mapKey, own, view } from '../base/bytes.ts';
+import { own, view } from '../base/bytes.ts';
+import { hashableKey } from '../base/hashable.ts';
 import { halfSipHash } from '../base/keyed-hash.ts';
 import type { Dot } from '../causal/record.ts';
 import { slotCount, slotOf } from '../ring/slots.ts';
@@ -63,9 +65,9 @@ export class Place {
     return parseDataKey(this.storageKey).key;
   }
 
-  /** The storage key as a text, for Maps. */
+  /** Stands for the storage key in Maps. */
   get id(): string {
-    this.#id ??= mapKey(this.storageKey);
+    this.#id ??= hashableKey(this.storageKey);
     return this.#id;
   }
 }

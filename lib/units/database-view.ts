@@ -2,7 +2,7 @@
  * A whole database as a unit of work sees it: what the coordinator outside answers, with what the
  * unit has written itself.
  */
-import { mapKey } from '../base/bytes.ts';
+import { hashableKey } from '../base/hashable.ts';
 import { after, type Later } from '../base/later.ts';
 import { visible } from '../causal/visible.ts';
 import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
@@ -42,7 +42,7 @@ export class DatabaseView {
       ? { cursor: 0n, keys: [] }
       : this.#outside.scan(this.#db, cursor, count);
     return after<Page, Page>(page, ({ cursor: next, keys }) => {
-      const others = keys.filter((key) => !written.has(mapKey(key)));
+      const others = keys.filter((key) => !written.has(hashableKey(key)));
       if (next !== 0n) return { cursor: next, keys: others };
       const own = [...written.values()].filter(({ isThere }) => isThere).map(({ key }) => key);
       return { cursor: next, keys: [...others, ...own] };
@@ -53,7 +53,7 @@ export class DatabaseView {
     const written = this.#written();
     const other = this.#changes.isFlushed ? undefined : this.#outside.randomKey(this.#db);
     return after<Buffer | undefined, Buffer | undefined>(other, (key) => {
-      if (key !== undefined && written.get(mapKey(key))?.isThere !== false) return key;
+      if (key !== undefined && written.get(hashableKey(key))?.isThere !== false) return key;
       const own = [...written.values()].find(({ isThere }) => isThere)?.key;
       return own !== undefined || key === undefined ? own : this.#firstBut(written);
     });
@@ -64,7 +64,7 @@ export class DatabaseView {
     let cursor = 0n;
     do {
       const page = await this.#outside.scan(this.#db, cursor, gone.size + 1);
-      const found = page.keys.find((key) => !gone.has(mapKey(key)));
+      const found = page.keys.find((key) => !gone.has(hashableKey(key)));
       if (found !== undefined) return found;
       cursor = page.cursor;
     } while (cursor !== 0n);
@@ -93,7 +93,7 @@ export class DatabaseView {
     const { changed, nowMs } = this.#changes;
     return new Map(
       changed.map(({ place: { key }, record }) => {
-        return [mapKey(key), { key, isThere: visible(record, nowMs) !== undefined }];
+        return [hashableKey(key), { key, isThere: visible(record, nowMs) !== undefined }];
       }),
     );
   }

@@ -6,9 +6,11 @@
  * Names and values are bytes as text (`mapKey`). The first element makes the key, the last one
  * takes it along, with its expiry.
  */
+
 import { assert } from '../base/assert.ts';
 import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
+import { hashable } from '../base/hashable.ts';
 import { longMin } from '../base/long-turns.ts';
 import {
   type Dot,
@@ -357,10 +359,10 @@ export class KeyElements {
     const gone = new Set<string>();
     for (const { name } of removed) {
       this.#changes.goesOn();
-      gone.add(name);
+      gone.add(hashable(name));
     }
     const kept: Element[] = [];
-    for (const element of this) if (!gone.has(element.name)) kept.push(element);
+    for (const element of this) if (!gone.has(hashable(element.name))) kept.push(element);
     const { expireAtMs, isNew } = this;
     this.#clear();
     this.#begin(expireAtMs);

@@ -6,7 +6,9 @@
  * run ends with `notHere`, its effects are dropped, what it lacks is loaded, and it runs again from
  * the start. So the body of a unit has no effect but through the `Unit` that it is given.
  */
+
 import { mapKey } from '../base/bytes.ts';
+import { hashable } from '../base/hashable.ts';
 import type { Later } from '../base/later.ts';
 import type { Dot } from '../causal/record.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
@@ -132,9 +134,9 @@ export interface Key {
   readonly key: Buffer;
 }
 
-/** The same as a text, for Maps. */
+/** Stands for the same in Maps. */
 export function keyText(db: number, key: Buffer): string {
-  return `${db}:${mapKey(key)}`;
+  return hashable(`${db}:${mapKey(key)}`);
 }
 
 /** What is known of a unit before it runs. */

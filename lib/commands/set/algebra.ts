@@ -1,5 +1,7 @@
 /** What several sets have together: intersections, unions and differences, answered or stored. */
+
 import { RedisError } from '../../base/errors.ts';
+import { hashable } from '../../base/hashable.ts';
 import type { Element } from '../../collections/ordering.ts';
 import { type Reply, SetReply } from '../../protocol/reply.ts';
 import { argument, integerWithin, Options } from '../arguments.ts';
@@ -25,7 +27,7 @@ function* intersection(sets: readonly Members[]): Iterable<Element> {
 
 function union(sets: readonly Members[]): Iterable<Element> {
   const members = new Map<string, Element>();
-  for (const set of sets) for (const member of set) members.set(member.name, member);
+  for (const set of sets) for (const member of set) members.set(hashable(member.name), member);
   return members.values();
 }
 

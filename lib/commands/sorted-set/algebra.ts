@@ -2,7 +2,9 @@
  * What several sorted sets have together: unions, intersections and differences. Sets take part as
  * if each member had the score 1.
  */
+
 import { RedisError, syntaxError } from '../../base/errors.ts';
+import { hashable } from '../../base/hashable.ts';
 import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../protocol/reply.ts';
 import { elementKinds } from '../../storage/element-keys.ts';
@@ -40,15 +42,16 @@ type Scored = readonly [name: string, score: number];
 const operations = { union, inter: intersection, diff: difference } as const;
 
 function union(sources: readonly Source[], aggregate: Aggregate): Iterable<Scored> {
-  const scores = new Map<string, number>();
+  const scores = new Map<string, Scored>();
   for (const { members, weight } of smallestFirst(sources)) {
     for (const { name, value } of members) {
       const score = weighted(value, weight);
-      const before = scores.get(name);
-      scores.set(name, before === undefined ? score : aggregate(before, score));
+      const id = hashable(name);
+      const before = scores.get(id)?.[1];
+      scores.set(id, [name, before === undefined ? score : aggregate(before, score)]);
     }
   }
-  return scores;
+  return scores.values();
 }
 
 /** The members of the smallest source that are in all others. */

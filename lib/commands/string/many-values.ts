@@ -2,8 +2,9 @@
  * Many whole values in one command: MGET, MSET, MSETNX. The first two are one operation per key;
  * MSETNX is all or nothing.
  */
-import { mapKey } from '../../base/bytes.ts';
+
 import { RedisError } from '../../base/errors.ts';
+import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { bytesOrNull, glance, readString, update } from '../access.ts';
@@ -23,7 +24,7 @@ const mget: Handler = (call, args) =>
 function pairsOf(args: readonly Buffer[], command: string): { keys: Buffer[]; values: Buffer[] } {
   if (args.length % 2 === 0) throw new RedisError(wrongArgumentCount(command));
   const last = new Map<string, number>();
-  for (let at = 1; at < args.length; at += 2) last.set(mapKey(argument(args, at)), at);
+  for (let at = 1; at < args.length; at += 2) last.set(hashableKey(argument(args, at)), at);
   const places = [...last.values()];
   return {
     keys: places.map((at) => argument(args, at)),

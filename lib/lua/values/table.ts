@@ -8,7 +8,7 @@
  * order in which they came, and kept from then on. It must be there before anything happens that
  * they do not tell: an entry is cleared, or there are list and entries.
  */
-import { hashedCharsMax } from '../../base/bytes.ts';
+import { hashedCharsMax } from '../../base/hashable.ts';
 import { failOperation } from './failure.ts';
 import { isIndex, Layout } from './layout.ts';
 import { entriesMax, spendBytes } from './machine.ts';

@@ -2,7 +2,9 @@
  * Reads the elements of a key from the storage. Clients go on writing meanwhile: what they change
  * is noted, and taken over at the end.
  */
-import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
+
+import { own } from '../../base/bytes.ts';
+import { hashableKey } from '../../base/hashable.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
 import type { Dot } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
@@ -23,6 +25,12 @@ export interface ReadingPorts {
   damaged(): void;
 }
 
+interface Change {
+  readonly storageKey: Buffer;
+  /** Undefined: deleted. */
+  readonly row: Buffer | undefined;
+}
+
 const pageRows = 1000;
 const cratePage = 4;
 /** So many changes are taken over in the last turn. */
@@ -35,8 +43,8 @@ export class CollectionReading {
   readonly #ports: ReadingPorts;
   readonly #head: Place;
   readonly #collection: Collection;
-  /** New rows of elements by their storage keys, as text; undefined: deleted. */
-  #changes = new Map<string, Buffer | undefined>();
+  /** By the ids of the elements. */
+  #changes = new Map<string, Change>();
   /**
    * Rows of elements that the storage was about to delete when this began. What a crate says of the
    * same elements still holds.
@@ -66,7 +74,7 @@ export class CollectionReading {
       const { place, row } = one;
       if (row.length === 0) this.#leaving.add(place.id);
       else if (isCrate(place.storageKey, headEnd)) crates.push(one.answer(undefined));
-      else this.#changes.set(place.id, row);
+      else this.#note(place, row);
     }
     // These are read from the storage, before all else.
     if (crates.length > 0) await Promise.all(crates);
@@ -88,8 +96,8 @@ export class CollectionReading {
     const changes = this.#changes;
     this.#changes = new Map();
     const headEnd = this.#head.storageKey.length;
-    for (const [id, row] of changes) {
-      this.#collection.take(fromMapKey(id), headEnd, row);
+    for (const { storageKey, row } of changes.values()) {
+      this.#collection.take(storageKey, headEnd, row);
       yield;
     }
   }
@@ -100,7 +108,11 @@ export class CollectionReading {
     const headEnd = this.#head.storageKey.length;
     if (isCrate(place.storageKey, headEnd)) {
       if (isNamed(collection.fills, place.storageKey, headEnd)) this.#isVoid = true;
-    } else if (!collection.isNoChange(row, previous)) this.#changes.set(place.id, row);
+    } else if (!collection.isNoChange(row, previous)) this.#note(place, row);
+  }
+
+  #note({ id, storageKey }: Place, row: Buffer | undefined): void {
+    this.#changes.set(id, { storageKey: own(storageKey), row });
   }
 
   /** A new row of the key; undefined: it is gone. */
@@ -130,7 +142,7 @@ export class CollectionReading {
       count += rows.length;
       if (count >= largeMin && !wasLarge) readsLarge(this.done);
       for (const { key, value } of rows) {
-        const isLeaving = this.#leaving.size > 0 && this.#leaving.has(mapKey(key));
+        const isLeaving = this.#leaving.size > 0 && this.#leaving.has(hashableKey(key));
         if (!isLeaving) collection.read(key, storageKey.length, value);
       }
     });

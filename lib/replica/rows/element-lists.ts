@@ -7,7 +7,7 @@
  * A name is added before its first row is handed over, and taken out once the deletion of that row
  * is committed. A key without a list may have any.
  */
-import { fromMapKey, textIn } from '../../base/bytes.ts';
+import { fromMapKey, mapKey, textIn } from '../../base/bytes.ts';
 import { headPlaceOf, type Place, placeOfStorageKey } from '../../records/place.ts';
 
 /** A key with more rows has no list. */
@@ -42,9 +42,11 @@ export class ElementLists {
   }
 
   /** Where the elements of a key may have rows, in their order; undefined: it has no list. */
-  placesOf({ id }: Place): readonly Place[] | undefined {
+  placesOf({ id, storageKey }: Place): readonly Place[] | undefined {
     const names = this.#whole(id)?.toSorted();
-    return names?.map((name) => placeOfStorageKey(fromMapKey(id + name)));
+    if (names === undefined) return undefined;
+    const head = mapKey(storageKey);
+    return names.map((name) => placeOfStorageKey(fromMapKey(head + name)));
   }
 
   /** The key certainly has no element. */
@@ -56,25 +58,25 @@ export class ElementLists {
    * Notes the elements that come to a key from now on. The answer takes the storage keys of all
    * that came before, and makes the list whole.
    */
-  learn({ id }: Place): (found: readonly Buffer[]) => void {
-    const list = this.#begin(id);
+  learn(head: Place): (found: readonly Buffer[]) => void {
+    const list = this.#begin(head.id);
     return (found) => {
-      for (const storageKey of found) this.#add(id, storageKey);
+      for (const storageKey of found) this.#add(head, storageKey);
       list.isWhole = true;
     };
   }
 
   /** The first row of an element is about to be handed to the storage. */
   add(element: Place): void {
-    this.#add(headPlaceOf(element).id, element.storageKey);
+    this.#add(headPlaceOf(element), element.storageKey);
   }
 
   /** The row of an element is gone, and no other is on its way. */
   remove(element: Place): void {
-    const { id } = headPlaceOf(element);
-    const list = this.#use(id);
+    const head = headPlaceOf(element);
+    const list = this.#use(head.id);
     if (list === undefined) return;
-    const name = nameIn(element.storageKey, id);
+    const name = nameIn(element.storageKey, head);
     const at = list.names.indexOf(name);
     if (at < 0) return;
     list.names.splice(at, 1);
@@ -100,10 +102,11 @@ export class ElementLists {
     return list;
   }
 
-  #add(id: string, storageKey: Buffer): void {
+  #add(head: Place, storageKey: Buffer): void {
+    const { id } = head;
     const list = this.#use(id);
     if (list === undefined) return;
-    const name = nameIn(storageKey, id);
+    const name = nameIn(storageKey, head);
     if (list.names.includes(name)) return;
     const bytes = nameBytes + name.length;
     if (list.names.length === listedMax || list.bytes + bytes > this.#bytesMax / 8) this.#drop(id);
@@ -140,6 +143,6 @@ export class ElementLists {
   }
 }
 
-function nameIn(storageKey: Buffer, headId: string): string {
-  return textIn(storageKey, headId.length, storageKey.length);
+function nameIn(storageKey: Buffer, head: Place): string {
+  return textIn(storageKey, head.storageKey.length, storageKey.length);
 }

@@ -1,0 +1,27 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { hashable, hashedCharsMax } from '../../lib/base/hashable.ts';
+
+describe('the key of a Map for a text', () => {
+  const ending = fc.string({ unit: fc.constantFrom('a', '\0', '\xff'), maxLength: 3 });
+  const text = fc
+    .tuple(fc.constantFrom(0, hashedCharsMax - 1, 3 * hashedCharsMax), ending)
+    .map(([length, end]) => 'a'.repeat(length) + end);
+
+  it('is the same for equal texts only, and short enough for V8 to hash', () => {
+    fc.assert(
+      fc.property(text, text, (a, b) => {
+        expect(hashable(a) === hashable(b)).to.equal(a === b);
+        expect(hashable(a).length).to.be.at.most(hashedCharsMax);
+      }),
+      { numRuns: 500, seed: 1 },
+    );
+  });
+
+  it('cannot be had by sending the bytes of a digest', () => {
+    const digest = hashable('a'.repeat(hashedCharsMax + 1));
+    for (const encoding of ['latin1', 'utf8'] as const) {
+      expect(hashable(Buffer.from(digest, encoding).toString('latin1'))).to.not.equal(digest);
+    }
+  });
+});
