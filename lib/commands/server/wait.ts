@@ -12,8 +12,10 @@ import { ErrorReply, type Reply } from '../../protocol/reply.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 
-/** How often the members are asked again. */
-const stepMs = 25;
+/** The pauses before the members are asked again grow, since an owner may be away for long. */
+const firstStepMs = 25;
+const stepGrowth = 1.125;
+const stepMsMax = 1000;
 const timeoutMsMax = 2 ** 31 - 1;
 
 async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
@@ -42,7 +44,7 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const stays = session.onLeave(end);
   const deadline = isOver || timeoutMs === 0 ? undefined : timers.after(timeoutMs, end);
   try {
-    for (;;) {
+    for (let stepMs = firstStepMs; ; stepMs = Math.min(stepMs * stepGrowth, stepMsMax)) {
       next = new Deferred();
       next.follow(ask);
       await next;

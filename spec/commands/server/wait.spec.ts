@@ -86,7 +86,7 @@ describe('WAIT', () => {
     await frame.time.advance(1000);
     expect(frame.time.pendingTimers).to.equal(1);
     frame.coordinator.held.set('k', 3);
-    await frame.time.advance(25);
+    await frame.time.advance(200);
     expect(await reply).to.equal(2);
     expect(frame.time.pendingTimers).to.equal(0);
     // All hold it, so no node is asked any more; the next write of the key is another matter.
@@ -96,7 +96,26 @@ describe('WAIT', () => {
     expect(await frame.run(session, 'wait 0 0')).to.equal(0);
   });
 
-  it('answers what it knows when the time is up, though somebody was not answered', async () => {
+  it('asks once a second where an owner stays away', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    await frame.run(session, 'SET k v');
+    frame.coordinator.held.set('k', 2);
+    let questions = 0;
+    frame.coordinator.lag = () => {
+      questions += 1;
+      return Promise.resolve();
+    };
+    const reply = frame.start(session, 'wait 2 60000');
+    await new Promise(setImmediate);
+    await frame.time.advance(30_000);
+    questions = 0;
+    await frame.time.advance(30_000);
+    expect(await reply).to.equal(1);
+    expect(questions).to.be.within(29, 31);
+  });
+
+  it('answers what it knows when the time is up, though a question is not answered', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
