@@ -49,8 +49,6 @@ export interface Blocking {
 
 /** Timers hold no more; 24 days. */
 const timerMsMax = 2 ** 31 - 1;
-/** The wait after a try that has failed. */
-const againMs = 200;
 
 export function blocking(command: Blocking): Handler {
   return (call, args) => {
@@ -144,7 +142,7 @@ async function waitFor(
       if (reply !== undefined || command.keysOf(args).length > 1) wait.goOn(wasCalled);
       else if (wasCalled) wait.standAside();
       wasCalled = false;
-      const soon = reply === undefined && ports.system.timers.after(againMs, () => next.settle());
+      const soon = reply === undefined && wait.retry(() => next.settle());
       if (ended === undefined) await next;
       if (soon) soon.cancel();
     }

@@ -8,6 +8,7 @@ import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { lastingPlace, type Place } from '../records/place.ts';
 import type { Timer } from '../runtime/ports.ts';
+import { PacedTries } from './paced-tries.ts';
 import { unitKinds } from './peer-kinds.ts';
 import { encodeJoin, encodeLeave } from './wait-messages.ts';
 import type { WaitingRoom } from './waiting-room.ts';
@@ -16,8 +17,12 @@ import type { WaitingRoom } from './waiting-room.ts';
 const lookMs = 200;
 /** How often they join again, in case an owner has forgotten them. */
 const renewMs = 10_000;
+/** Less often where they wait for so many keys that each would have less time than this. */
+const renewMsPerKey = 5;
 /** Clients that have come together renew one after another: in a look their share, and so many. */
 const spareRenewals = 20;
+/** The rest after a try that has failed. */
+const againMs = 200;
 /** No member has this number. */
 const noOwner = -1;
 
@@ -26,6 +31,8 @@ export interface Wait {
   goOn(wasCalled: boolean): void;
   /** It was called, and its try has failed: others are called until it goes on. */
   standAside(): void;
+  /** Its try has failed: `again` runs when it is time for the next one. */
+  retry(again: () => void): Timer;
   /** `taken`: the key of which it has taken an element. */
   end(taken?: Buffer): void;
 }
@@ -52,6 +59,10 @@ interface Waiter {
   readonly sinceMs: number;
   joinedAtMs: number;
   isAside: boolean;
+  /** It is to join again for all its keys. */
+  isOld: boolean;
+  /** Set while its next try after a failure is due. */
+  again: (() => void) | undefined;
   readonly called: Called;
 }
 
@@ -61,12 +72,15 @@ export class KeyWaits {
   readonly #parts: WaitParts;
   readonly #room: WaitingRoom;
   readonly #waiters = new Map<number, Waiter>();
+  readonly #tries: PacedTries<Waiter>;
   #numbers = 0;
+  #keysCount = 0;
   #timer: Timer | undefined;
 
   constructor(parts: WaitParts, room: WaitingRoom) {
     this.#parts = parts;
     this.#room = room;
+    this.#tries = new PacedTries(parts.system, (waiter) => this.#try(waiter));
   }
 
   get count(): number {
@@ -91,9 +105,12 @@ export class KeyWaits {
       sinceMs: nowMs,
       joinedAtMs: nowMs,
       isAside: false,
+      isOld: false,
+      again: undefined,
       called,
     };
     this.#waiters.set(waiter.number, waiter);
+    this.#keysCount += keys.length;
     this.#timer ??= system.timers.every(lookMs, () => this.#look());
     for (const joined of waiter.keys) this.#join(waiter, joined);
     return {
@@ -102,6 +119,7 @@ export class KeyWaits {
         waiter.isAside = true;
         for (const { place, owner } of waiter.keys) this.#leave(waiter, place, owner, false);
       },
+      retry: (again) => this.#retry(waiter, again),
       end: (taken) => this.#end(waiter, taken),
     };
   }
@@ -114,11 +132,26 @@ export class KeyWaits {
   }
 
   #goOn(waiter: Waiter, wasCalled: boolean): void {
+    this.#tries.tried(waiter);
     const { isAside } = waiter;
     waiter.isAside = false;
     if (wasCalled || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
     // An element may have come between its try and its return.
     if (isAside) waiter.called();
+  }
+
+  #retry(waiter: Waiter, again: () => void): Timer {
+    this.#tries.tried(waiter);
+    const timer = this.#parts.system.timers.after(againMs, () => {
+      waiter.again = again;
+      this.#tries.add(waiter);
+    });
+    return {
+      cancel: () => {
+        timer.cancel();
+        waiter.again = undefined;
+      },
+    };
   }
 
   #join(waiter: Waiter, joined: Joined): void {
@@ -143,6 +176,8 @@ export class KeyWaits {
 
   #end(waiter: Waiter, taken: Buffer | undefined): void {
     this.#waiters.delete(waiter.number);
+    this.#keysCount -= waiter.keys.length;
+    this.#tries.remove(waiter);
     if (this.#waiters.size === 0) {
       this.#timer?.cancel();
       this.#timer = undefined;
@@ -158,19 +193,33 @@ export class KeyWaits {
     else this.#tell(ring.idOf(owner), unitKinds.leave, encodeLeave(number, place, hasTaken));
   }
 
-  /** Clients that the first owners of their keys may not know join there, and try again. */
+  /** Clients that the first owners of their keys may not know are to join there. */
   #look(): void {
     const nowMs = this.#parts.system.clock.monotonicMs();
-    let renewalsLeft = (this.#waiters.size * lookMs) / renewMs + spareRenewals;
-    for (const waiter of [...this.#waiters.values()]) {
-      if (waiter.isAside) continue;
-      const moved = waiter.keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
-      const isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > renewMs;
-      if (isOld) renewalsLeft -= 1;
-      if (moved.length === 0 && !isOld) continue;
-      for (const joined of isOld ? waiter.keys : moved) this.#join(waiter, joined);
-      waiter.called();
+    const periodMs = Math.max(renewMs, this.#keysCount * renewMsPerKey);
+    let renewalsLeft = (this.#waiters.size * lookMs) / periodMs + spareRenewals;
+    for (const waiter of this.#waiters.values()) {
+      if (waiter.isAside || this.#tries.isDue(waiter)) continue;
+      waiter.isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > periodMs;
+      if (waiter.isOld) renewalsLeft -= 1;
+      if (this.#toJoin(waiter, nowMs).length > 0) this.#tries.add(waiter);
     }
+  }
+
+  /** It is the turn of a client that was due. False: it has no need of it any more. */
+  #try(waiter: Waiter): boolean {
+    const { again } = waiter;
+    const keys = waiter.isAside ? [] : this.#toJoin(waiter, this.#parts.system.clock.monotonicMs());
+    waiter.isOld = false;
+    for (const joined of keys) this.#join(waiter, joined);
+    if (keys.length > 0) waiter.called();
+    again?.();
+    return keys.length > 0 || again !== undefined;
+  }
+
+  #toJoin(waiter: Waiter, nowMs: number): readonly Joined[] {
+    const { keys, isOld } = waiter;
+    return isOld ? keys : keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
   }
 
   /**

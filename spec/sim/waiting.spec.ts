@@ -126,3 +126,24 @@ describe('a key of which most owners are down', () => {
     expect(await Promise.all(moves)).to.have.members(['b', 'c']);
   });
 });
+
+describe('hundreds of clients that wait', () => {
+  it('are all served after their node has stood still, a few at a time', async () => {
+    const ring = await new SimRing(9, { nodes: 3, network: { delayMs: () => 2 } }).found();
+    const inboxes = Array.from({ length: 300 }, (_, at) => `inbox ${at}`);
+    const servedAtMs: number[] = [];
+    for (const key of inboxes) {
+      ring.begin(0, ring.session(0), 'BLPOP', key, 0).then(() => servedAtMs.push(ring.time.nowMs));
+    }
+    await ring.time.advance(500);
+    ring.pause(0);
+    await ring.time.advance(3000);
+    await ring.time.run(
+      Promise.all(inboxes.map((key) => ring.begin(1, ring.session(1), 'RPUSH', key, 'job'))),
+    );
+    ring.resume(0);
+    await ring.until(() => servedAtMs.length === inboxes.length, 5000, 'all are served');
+    const [firstMs = 0] = servedAtMs;
+    expect((servedAtMs.at(-1) ?? 0) - firstMs).to.be.above(100);
+  });
+});

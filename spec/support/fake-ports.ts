@@ -243,7 +243,15 @@ export class Frame {
       parcels: {
         received: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
       },
-      waits: { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }), count: 0 },
+      waits: {
+        begin: () => ({
+          goOn: nothing,
+          standAside: nothing,
+          retry: (again) => system.timers.after(200, again),
+          end: nothing,
+        }),
+        count: 0,
+      },
       clients: {
         numberAbove: nothing,
         all: () => clients,
