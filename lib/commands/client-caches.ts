@@ -4,7 +4,8 @@
  * By default the node remembers the keys that a client reads, and tells it once when one of them
  * changes; in broadcast mode a client hears of every key with its prefixes, of those that change
  * together in one message for each prefix. Over a ring a node with such clients has the other
- * members send it the keys that they change.
+ * members send it the keys that they change, and hears that all have changed where some of that may
+ * have been lost (pubsub/ring-peers.ts).
  *
  * Invariant: an answer that was read before a change leaves before the news of that change, so a
  * client never keeps an old value for good.
@@ -13,6 +14,7 @@ import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { after, type Later } from '../base/later.ts';
 import { LinkedMap } from '../base/linked-map.ts';
 import { PushReply, type Reply } from '../protocol/reply.ts';
+import { allChanged, changesTopic } from '../pubsub/channels.ts';
 import type { PubSub } from '../pubsub/pubsub.ts';
 import type { Subscriber } from '../pubsub/topics.ts';
 import type { Client, Clients, Settings } from './ports.ts';
@@ -34,9 +36,6 @@ export interface Caching {
 
 /** Where clients of RESP2 listen for a client that redirects to them. */
 const invalidateChannel = Buffer.from('__redis__:invalidate');
-/** Between members: a 0 and a key, or a 1 for all keys. */
-const changesTopic = Buffer.from('changes');
-const everything = Buffer.of(1);
 /** What follows it runs as soon as the present turn is over. */
 const turnOver = Promise.resolve();
 const noPrefix: readonly Buffer[] = [Buffer.alloc(0)];
@@ -54,6 +53,8 @@ export class ClientCaches implements Subscriber {
   /** Ids of clients, by the keys that they have read. */
   readonly #readers = new LinkedMap<string, Set<number>>();
   readonly #tracking = new Map<number, Client>();
+  /** By the id of a client: what takes back its `onLeave`. */
+  readonly #stays = new Map<number, () => void>();
   /** Whether other members are to send their changes, and when all of them do. */
   #isListening = false;
   #heard: Later<void> = undefined;
@@ -86,7 +87,10 @@ export class ClientCaches implements Subscriber {
   /** Settles once the changes of all members that are up arrive. */
   begin(client: Client, caching: Caching): Later<void> {
     const { session } = client;
-    if (session.caching === undefined) session.onLeave(() => this.end(client));
+    if (session.caching === undefined) {
+      const stays = session.onLeave(() => this.end(client));
+      this.#stays.set(session.id, stays);
+    }
     session.caching = caching;
     this.#tracking.set(session.id, client);
     if (caching.mode === 'bcast') this.#broadcast.add(client);
@@ -98,9 +102,12 @@ export class ClientCaches implements Subscriber {
   }
 
   end(client: Client): void {
-    client.session.caching = undefined;
+    const { session } = client;
+    session.caching = undefined;
+    this.#stays.get(session.id)?.();
+    this.#stays.delete(session.id);
     this.#broadcast.delete(client);
-    if (!this.#tracking.delete(client.session.id) || this.#tracking.size > 0) return;
+    if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
     this.#readers.clear();
     // Another client may begin while the subscription of the last one is still told around.
     void after(this.#heard, () => {
@@ -139,19 +146,28 @@ export class ClientCaches implements Subscriber {
 
   /** A database was emptied. */
   flushed(): void {
-    this.#pubsub.sendElsewhere('changes', changesTopic, everything);
+    this.#pubsub.sendElsewhere('changes', changesTopic, allChanged);
     this.#invalidateAll();
   }
 
   /** From another member. */
   push(message: Reply): void {
     if (!Buffer.isBuffer(message)) return;
-    if (message[0] === everything[0]) this.#invalidateAll();
+    if (message[0] === allChanged[0]) this.#invalidateAll();
     else this.#invalidate(message.subarray(1), undefined);
   }
 
   #invalidate(key: Buffer, by: Session | undefined): void {
     const text = mapKey(key);
+    this.#tellReaders(key, text, by);
+    if (this.#broadcast.size === 0) return;
+    if (this.#changed.size === 0) void turnOver.then(() => this.#tellChanged());
+    const before = this.#changed.get(text);
+    const isByOne = before === undefined || before.by === by;
+    this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
+  }
+
+  #tellReaders(key: Buffer, text: string, by: Session | undefined): void {
     const readers = this.#readers.get(text);
     this.#readers.delete(text);
     // It is not told, and may have read the key by a request behind the write: it stays a reader.
@@ -159,11 +175,6 @@ export class ClientCaches implements Subscriber {
       this.#readers.set(text, new Set([by.id]));
     }
     for (const id of readers ?? []) this.#tell(this.#tracking.get(id), [key], by);
-    if (this.#broadcast.size === 0) return;
-    if (this.#changed.size === 0) void turnOver.then(() => this.#tellChanged());
-    const before = this.#changed.get(text);
-    const isByOne = before === undefined || before.by === by;
-    this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
   }
 
   #tellChanged(): void {
@@ -208,7 +219,8 @@ export class ClientCaches implements Subscriber {
     if (keysMax === 0) return;
     const readers = this.#readers;
     while (readers.size > keysMax && readers.oldest !== undefined) {
-      this.#invalidate(fromMapKey(readers.oldest.key), undefined);
+      const { key } = readers.oldest;
+      this.#tellReaders(fromMapKey(key), key, undefined);
     }
   }
 }

@@ -16,6 +16,10 @@ export type ClientKind = (typeof clientKinds)[number];
 export const channelKinds = [...clientKinds, 'changes', 'events'] as const;
 export type ChannelKind = (typeof channelKinds)[number];
 
+/** The one name of the kind `changes`. Its messages are a 0 and a key, or `allChanged`. */
+export const changesTopic = Buffer.from('changes');
+export const allChanged = Buffer.of(1);
+
 /** What PUBLISH and SPUBLISH can name. */
 export type TargetKind = Exclude<ChannelKind, 'pattern'>;
 

@@ -2,6 +2,10 @@
  * The other members as publish and subscribe needs them: tells each what clients here want, learns
  * the same of it, and carries messages. What is published in one turn goes to a member in one
  * message, which is not repeated if it fails.
+ *
+ * Clients that keep what they have read must miss no change, so they are told that all keys have
+ * changed wherever news may have been lost: by their own node when its link to a member breaks and
+ * when that member knows of them again, and by the member after a failure of its link or a message.
  */
 import type { ByteWriter } from '../base/byte-writer.ts';
 import { RedisError } from '../base/errors.ts';
@@ -9,7 +13,7 @@ import { type Deferred, isLater, type Later, nothing } from '../base/later.ts';
 import { noMember } from '../gossip/peer-kinds.ts';
 import type { System } from '../runtime/ports.ts';
 import type { PeerId, Request, Transport } from '../transport/transport.ts';
-import type { TargetKind } from './channels.ts';
+import { allChanged, changesTopic, type TargetKind } from './channels.ts';
 import { pubsubKinds } from './peer-kinds.ts';
 import type { Peers, PubSub } from './pubsub.ts';
 import {
@@ -33,6 +37,8 @@ export interface RingMembers {
 }
 
 const timeoutMs = 2000;
+/** After a message has failed, the member is told so this much later. */
+const lossToldMs = 200;
 /** A bundle of messages this large leaves before the turn is over. */
 const bundleBytesMax = 64 * 1024;
 
@@ -48,6 +54,8 @@ export class RingPeers implements Peers {
   readonly #bundles = new Map<PeerId, ByteWriter>();
   /** Bundles that are not answered yet. */
   readonly #sent = new Set<Deferred<Buffer>>();
+  /** Members that will be told of a message that has failed. */
+  readonly #missing = new Set<PeerId>();
   /** The latest message of each kind, by its sender. */
   readonly #heard = new Map<string, Place>();
   readonly #process: number;
@@ -66,8 +74,14 @@ export class RingPeers implements Peers {
     const transport = this.#transport;
     transport.handle(pubsubKinds.subscriptions, (request) => this.#learn(request));
     transport.handle(pubsubKinds.publish, (request) => this.#deliver(request));
-    transport.onConnected((peer) => this.#feedOf(peer).begin());
-    transport.onDisconnected((peer) => this.#feeds.get(peer)?.lose());
+    transport.onConnected((peer) => {
+      this.#feedOf(peer).begin();
+      this.#voidCachesAt(peer);
+    });
+    transport.onDisconnected((peer) => {
+      this.#feeds.get(peer)?.lose();
+      this.#voidCachesHere(peer);
+    });
     for (const peer of this.#members.ids()) {
       if (transport.isConnected(peer)) this.#feedOf(peer).begin();
     }
@@ -133,7 +147,36 @@ export class RingPeers implements Peers {
     const answer = this.#transport.call(member, pubsubKinds.publish, body, timeoutMs);
     this.#sent.add(answer);
     const ended = (): void => void this.#sent.delete(answer);
-    answer.listen(ended, ended);
+    answer.listen(ended, () => {
+      ended();
+      this.#noteLoss(member);
+    });
+  }
+
+  #noteLoss(member: PeerId): void {
+    if (this.#missing.has(member) || !this.#hasCaches(member)) return;
+    this.#missing.add(member);
+    this.#system.timers.after(lossToldMs, () => {
+      this.#missing.delete(member);
+      this.#voidCachesAt(member);
+    });
+  }
+
+  #hasCaches(member: PeerId): boolean {
+    return this.#pubsub.topics.get('changes', changesTopic)?.elsewhere.has(member) === true;
+  }
+
+  /** The member may have missed changes that were made here. */
+  #voidCachesAt(member: PeerId): void {
+    if (!this.#hasCaches(member) || !this.reaches(member)) return;
+    this.send(member, 'changes', changesTopic, allChanged);
+  }
+
+  /** Changes that this peer has made may not have been told here. */
+  #voidCachesHere(peer: PeerId): void {
+    if (!this.#members.isMember(peer)) return;
+    const topics = this.#pubsub.topics.matching('changes', changesTopic);
+    deliver(topics, changesTopic, allChanged, 'elsewhere');
   }
 
   #feedOf(peer: PeerId): SubscriptionFeed {
@@ -142,6 +185,7 @@ export class RingPeers implements Peers {
     const feed = new SubscriptionFeed({
       timers: this.#system.timers,
       topics: () => this.#wantedHere(),
+      onKnown: () => this.#voidCachesHere(peer),
       send: (begins, wanted) => {
         const body = encodeSubscriptions({ place: this.#nextPlace(), begins, wanted });
         return this.#transport.call(peer, pubsubKinds.subscriptions, body, timeoutMs);

@@ -14,6 +14,8 @@ export interface FeedOptions {
   readonly timers: Timers;
   /** Every topic that clients of this node want. */
   topics(): Iterable<Topic>;
+  /** The member has been told everything anew. */
+  onKnown(): void;
   /** Settles when the member has taken it. */
   send(begins: boolean, wanted: readonly Wanted[]): Deferred<unknown>;
 }
@@ -32,6 +34,8 @@ export class SubscriptionFeed {
   #answering: Deferred<void>[] = [];
   #state: 'lost' | 'idle' | 'sending' | 'resting' = 'lost';
   #begins = true;
+  /** Topics of the last `begin` that the member has not taken yet. */
+  #untold = 0;
   /** Counts links and retries: what an earlier one answers says nothing. */
   #round = 0;
   #retry: Timer | undefined;
@@ -45,6 +49,7 @@ export class SubscriptionFeed {
     this.#retry?.cancel();
     this.#changed.clear();
     for (const topic of this.#options.topics()) this.#changed.add(topic);
+    this.#untold = this.#changed.size;
     this.#begins = true;
     this.#round += 1;
     this.#state = 'idle';
@@ -95,7 +100,7 @@ export class SubscriptionFeed {
     const round = this.#round;
     this.#options.send(begins, wanted).listen(
       () => {
-        if (round === this.#round) this.#taken();
+        if (round === this.#round) this.#taken(topics.length);
       },
       (error) => {
         if (round === this.#round) this.#failed(error);
@@ -103,7 +108,9 @@ export class SubscriptionFeed {
     );
   }
 
-  #taken(): void {
+  #taken(count: number): void {
+    if (this.#untold > 0 && this.#untold <= count) this.#options.onKnown();
+    this.#untold = Math.max(0, this.#untold - count);
     for (const told of this.#answering.splice(0)) told.settle();
     this.#state = 'idle';
     this.#send();

@@ -64,6 +64,18 @@ describe('clients that keep what they have read', () => {
     ]);
   });
 
+  it('in broadcast mode do not hear of keys that the node forgets for lack of room', async () => {
+    const frame = new Frame();
+    const [listener, reader] = [frame.connect(), frame.connect()];
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST']) await frame.run(listener, line);
+    await frame.run(reader, 'CONFIG SET tracking-table-max-keys 1');
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON', 'GET a', 'GET b']) {
+      await frame.run(reader, line);
+    }
+    const told = frame.clients.map(({ messages }) => messages);
+    expect(told).to.deep.equal([[], [['invalidate', ['a']]]]);
+  });
+
   it('leave nothing behind, though they go before their peers know of them', async () => {
     const { frame, told, client, caches } = nodeWithPeer();
     const [first, second] = [client(), client()];
