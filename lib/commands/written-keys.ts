@@ -9,9 +9,12 @@
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import { slotCount } from '../ring/slots.ts';
+import { slotCount, slotOf } from '../ring/slots.ts';
+import type { Key } from '../units/unit.ts';
 
 export const writtenKeysMax = 1000;
+/** For more keys their slots are asked about first: that takes two messages to each member. */
+const askedSinglyMax = 32;
 const writtenBytesMax = 256 * 1024;
 
 export class WrittenKeys {
@@ -52,15 +55,16 @@ export class WrittenKeys {
 
   /** Asks for the keys and slots that fewer than `enough` were seen to hold. */
   async ask(coordinator: Coordinator, enough: number, membersCount: number): Promise<void> {
-    const asked: Promise<void>[] = [];
-    for (const [text, count] of this.#holders) {
-      if (count < enough) asked.push(this.#askFor(coordinator, text, membersCount));
-    }
-    if (this.#wOfOthers < enough) asked.push(this.#askForSlots(coordinator, enough, membersCount));
+    const open = (): string[] =>
+      [...this.#holders].filter(([, count]) => count < enough).map(([text]) => text);
+    const texts = open();
+    if (texts.length > askedSinglyMax) await this.#askBySlots(coordinator, texts, membersCount);
+    const asked = open().map((text) => this.#askFor(coordinator, text, membersCount));
+    if (this.#wOfOthers < enough) asked.push(this.#askForOthers(coordinator, enough, membersCount));
     await Promise.all(asked);
   }
 
-  async #askForSlots(
+  async #askForOthers(
     coordinator: Coordinator,
     enough: number,
     membersCount: number,
@@ -79,10 +83,30 @@ export class WrittenKeys {
     this.#wOfOthers = Number.POSITIVE_INFINITY;
   }
 
+  async #askBySlots(
+    coordinator: Coordinator,
+    texts: readonly string[],
+    membersCount: number,
+  ): Promise<void> {
+    const writes = this.#writes;
+    const slotsOfKeys = texts.map((text) => slotOf(keyIn(text).key));
+    const slots = [...new Set(slotsOfKeys)].sort((a, b) => a - b);
+    const counts = await coordinator.holdersOfSlots(slots, this.#leastW);
+    if (writes !== this.#writes) return;
+    const bySlot = new Map(slots.map((slot, at) => [slot, counts[at] ?? 0]));
+    for (const [at, text] of texts.entries()) {
+      const count = bySlot.get(slotsOfKeys[at] ?? 0) ?? 0;
+      if (count > (this.#holders.get(text) ?? count)) this.#learn(text, count, membersCount);
+    }
+  }
+
   async #askFor(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {
     const writes = this.#writes;
     const count = await holdersOf(coordinator, text, this.#leastW);
-    if (writes !== this.#writes || !this.#holders.has(text)) return;
+    if (writes === this.#writes && this.#holders.has(text)) this.#learn(text, count, membersCount);
+  }
+
+  #learn(text: string, count: number, membersCount: number): void {
     if (count < membersCount) this.#holders.set(text, count);
     else {
       this.#holders.delete(text);
@@ -91,12 +115,16 @@ export class WrittenKeys {
   }
 }
 
+function keyIn(text: string): Key {
+  const dbEnd = text.indexOf(':');
+  return { db: Number(text.slice(0, dbEnd)), key: fromMapKey(text.slice(dbEnd + 1)) };
+}
+
 /** If no member can be asked, one holder is all that is certain. */
 async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
-  const dbEnd = text.indexOf(':');
-  const key = fromMapKey(text.slice(dbEnd + 1));
+  const { db, key } = keyIn(text);
   try {
-    return await coordinator.holders(Number(text.slice(0, dbEnd)), key, w);
+    return await coordinator.holders(db, key, w);
   } catch (error) {
     if (error instanceof RedisError) return 1;
     throw error;

@@ -56,5 +56,5 @@ async function holdersOfElements(parts: HolderParts, place: Place, w: number): P
   const known = await knowledgeOfAll(parts, place);
   const owners = parts.ring.ownersOf(place.slot);
   const hashes = owners.flatMap((owner) => known.get(owner)?.slotHash ?? []);
-  return holdersAmong(hashes, owners.length, w);
+  return Math.max(w, holdersAmong(hashes, owners.length, w));
 }

@@ -1,5 +1,5 @@
 /**
- * WAIT for more keys than a connection remembers: how many owners hold everything that was
+ * WAIT for many keys: how many owners hold everything that was
  * acknowledged in a slot, told by the hashes of whole slots. The answers are lower bounds.
  *
  *   request  a set of slots (`SlotSet`)
@@ -21,11 +21,11 @@ const hashBytes = 8;
 
 /**
  * The owners that have a write which `w` of `ownersCount` have acknowledged: those with the same
- * hash, if they are too many to be only those that have not acknowledged.
+ * hash, if they are too many to be only those that have not acknowledged. 0: there are none such.
  */
 export function holdersAmong<T>(hashes: readonly T[], ownersCount: number, w: number): number {
   const alike = hashes.map((hash) => hashes.filter((other) => other === hash).length);
-  return Math.max(w, ...alike.filter((count) => count + w > ownersCount));
+  return Math.max(0, ...alike.filter((count) => count + w > ownersCount));
 }
 
 /** The holders of each of `slots`, which are in ascending order and were written with this W. */

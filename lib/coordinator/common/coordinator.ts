@@ -145,7 +145,7 @@ export interface Coordinator {
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator;
   /** How many members hold everything a quorum knows of a key that was written with this W. */
   holders(db: number, key: Buffer, w: number): Later<number>;
-  /** The same for all keys in each of these slots, which are in ascending order. */
+  /** The same for all keys in each of these slots, which are in ascending order; 0: not known. */
   holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]>;
   owners(db: number, key: Buffer): readonly string[];
   /**

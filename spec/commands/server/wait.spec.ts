@@ -159,6 +159,20 @@ describe('WAIT', () => {
     expect(await waited()).to.equal(2);
   });
 
+  it('asks singly only about those of many keys that their slots leave open', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    for (let at = 0; at < 500; at += 1) await frame.run(session, `SET k${at} v`);
+    frame.coordinator.held.set('k7', 1);
+    let questions = 0;
+    frame.coordinator.lag = () => {
+      questions += 1;
+      return Promise.resolve();
+    };
+    expect(await frame.run(session, 'wait 3 0')).to.equal(0);
+    expect(questions).to.equal(1);
+  });
+
   it('remembers no keys that are long together', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
