@@ -8,6 +8,9 @@ import { ManualTime } from '../support/manual-time.ts';
 
 type Parts = ConstructorParameters<typeof KeyWaits>[0];
 
+/** Time for one look at the owners, and for the turn of a client that it has found. */
+const lookAndStepMs = 220;
+
 describe('a client that waits for a key', () => {
   function clientsOfOneNode() {
     const time = new ManualTime();
@@ -50,16 +53,16 @@ describe('a client that waits for a key', () => {
     const wait = waits.begin(0, [Buffer.from('queue')], '', () => undefined);
     expect(told.splice(0)).to.deep.equal([['n1', 'join']]);
     owner.now = 2;
-    await time.advance(200);
+    await time.advance(lookAndStepMs);
     expect(told.splice(0)).to.deep.equal([
       ['n1', 'leave'],
       ['n2', 'join'],
     ]);
     owner.now = 0;
-    await time.advance(200);
+    await time.advance(lookAndStepMs);
     expect([told.splice(0), room.isEmpty]).to.deep.equal([[['n2', 'leave']], false]);
     owner.now = 1;
-    await time.advance(200);
+    await time.advance(lookAndStepMs);
     expect([told.splice(0), room.isEmpty]).to.deep.equal([[['n1', 'join']], true]);
     wait.end();
     expect(told).to.deep.equal([['n1', 'leave']]);
@@ -85,7 +88,7 @@ describe('a client that waits for a key', () => {
     waits.begin(0, [key], '', () => undefined);
     locator.locate(0, key).storageKey.fill('#');
     owner.now = 2;
-    await time.advance(200);
+    await time.advance(lookAndStepMs);
     expect(bodies.map((body) => body.includes(key))).to.deep.equal([true, true, true]);
   });
 });
