@@ -12,6 +12,7 @@ import type { Update, UpdateKind } from '../updates/update.ts';
 import { ClientCaches } from './client-caches.ts';
 import type { Ports } from './ports.ts';
 import type { Session } from './session.ts';
+import { UntoldChanges } from './untold-changes.ts';
 
 /** `letter` is that of its class in notify-keyspace-events. */
 export interface KeyEvent {
@@ -74,10 +75,13 @@ export const usualEventClasses = 'g$lshzxetd';
 
 export class Notifier {
   readonly caches: ClientCaches;
+  readonly #untold: UntoldChanges;
   readonly #pubsub: PubSub;
 
-  constructor({ clients, settings, pubsub }: Pick<Ports, 'clients' | 'settings' | 'pubsub'>) {
+  constructor(ports: Pick<Ports, 'clients' | 'pubsub' | 'settings' | 'system' | 'wayChanges'>) {
+    const { clients, settings, pubsub } = ports;
     this.caches = new ClientCaches(clients, settings, pubsub);
+    this.#untold = new UntoldChanges(ports, () => this.caches.flushed());
     this.#pubsub = pubsub;
     const read = (): void => {
       const classes = settings.text('notify-keyspace-events').replace('A', usualEventClasses);
@@ -107,6 +111,11 @@ export class Notifier {
   changed(db: number, key: Buffer, events: Events, by: Session | undefined): void {
     this.tell(db, key, events);
     if (this.caches.isOn) this.caches.changed(key, by);
+  }
+
+  /** Keys may have changed without being told, in this way. */
+  mayMiss(change: 'uncertainWrite' | 'expiryLeftToOthers'): void {
+    if (this.caches.isOn) this.#untold[change]();
   }
 
   /** `key` is borrowed for the call. */

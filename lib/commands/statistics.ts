@@ -2,6 +2,7 @@
  * The counts of commands in INFO: calls and time for each command, errors by their first word, hits
  * and misses of keys, and the current rate. One object per node; CONFIG RESETSTAT clears it.
  */
+import { nothing } from '../base/later.ts';
 import type { ErrorReply } from '../protocol/reply.ts';
 import { Durations } from './durations.ts';
 
@@ -43,6 +44,8 @@ export class Statistics {
   /** Clients that wait for a key. */
   blockedClients = 0;
   errors = 0;
+  /** Called for each answer that begins with `UNCERTAIN`. */
+  onUncertain: () => void = nothing;
   readonly #errorsByCode = new Map<string, number>();
   readonly #buckets: number[] = new Array<number>(bucketCount).fill(0);
   #tick = 0;
@@ -67,6 +70,7 @@ export class Statistics {
     this.errors += 1;
     const space = reply.text.indexOf(' ');
     const word = space < 0 ? reply.text : reply.text.slice(0, space);
+    if (word === 'UNCERTAIN') this.onUncertain();
     const known = this.#errorsByCode.has(word) || this.#errorsByCode.size < errorCodesMax;
     const code = known ? word : 'ERR';
     this.#errorsByCode.set(code, (this.#errorsByCode.get(code) ?? 0) + 1);

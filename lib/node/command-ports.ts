@@ -21,8 +21,9 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isOn) return;
     const { db, key } = parseDataKey(storageKey);
-    if (coordinator.coordinatorOf(db, [key]) !== 'here') return;
-    dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
+    if (coordinator.coordinatorOf(db, [key]) === 'here') {
+      dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
+    } else dispatch.notifier.mayMiss('expiryLeftToOthers');
   };
   sweeper.onHidden = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);

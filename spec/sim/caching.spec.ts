@@ -1,5 +1,6 @@
 /** Clients that keep what they have read, while news between nodes is lost. */
 import { expect } from 'chai';
+import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import { pubsubKinds } from '../../lib/pubsub/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -65,10 +66,36 @@ describe('a client that keeps what it has read', () => {
     });
   }
 
+  it('is told of every key that expires while its first owner stands still', async () => {
+    const { ring, ask, told } = await ringWithCache();
+    const key = await keyOf(ring, 2);
+    await ring.run(1, 'SET', key, 'old', 'PX', 1000);
+    await ring.time.advance(900);
+    expect(await ask('GET', key)).to.equal('old');
+    const toldBefore = told().length;
+    ring.pause(2);
+    await ring.time.advance(1500);
+    ring.resume(2);
+    await ring.time.advance(10_000);
+    expect(told().slice(toldBefore)).to.not.deep.equal([]);
+  });
+
+  it('is told to drop everything behind an uncertain write, and once more later', async () => {
+    const { ring, told } = await ringWithCache();
+    const key = await keyOf(ring, 1);
+    ring.withheld.add(peerKinds.replicate).add(peerKinds.replicateAll).add(peerKinds.hint);
+    expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
+    ring.withheld.clear();
+    await ring.time.advance(1000);
+    expect(told()).to.deep.equal([['invalidate', null]]);
+    await ring.time.advance(30_000);
+    expect(told()).to.deep.equal(Array(2).fill(['invalidate', null]));
+  });
+
   it('keeps it while nothing fails', async () => {
     const { ring, ask, told } = await ringWithCache();
     await ask('GET', 'key');
-    await ring.run(1, 'SET', 'other', 1);
+    await ring.run(1, 'SET', 'other', 1, 'PX', 100);
     await ring.time.advance(30_000);
     expect(told()).to.deep.equal([]);
   });

@@ -88,6 +88,7 @@ export class Dispatcher implements Dispatch {
     this.#pause = new Pause(ports.system.timers);
     this.functions = new FunctionCache(ports.libraryNames);
     this.notifier = new Notifier(ports);
+    this.statistics.onUncertain = () => this.notifier.mayMiss('uncertainWrite');
     this.diagnostics = new Diagnostics(ports);
   }
 
