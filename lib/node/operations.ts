@@ -84,7 +84,7 @@ export class Operations {
     watched.onEnd = (head, kind) => {
       if (kind === elementKinds.stream) room.grown(head.id);
     };
-    watched.onFlush = () => room.changedAll();
+    watched.onFlush = () => room.flushed();
     this.parcels = new Parcels(parts, () => this.units);
     const { parcels, waits } = this;
     const settled = (places: readonly Place[]) => writes.settled(places);

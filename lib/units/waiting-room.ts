@@ -15,6 +15,11 @@ export interface Ticket {
   readonly call: () => void;
 }
 
+/** The line of the consumers of a group. */
+export function lineOfGroup(group: string): string {
+  return `group ${group}`;
+}
+
 interface Waiting extends Ticket {
   /** Decides among those that came at the same time. */
   readonly number: number;
@@ -86,9 +91,13 @@ export class WaitingRoom {
     this.#grown.set(key, (this.#grown.get(key) ?? 0) + count);
   }
 
-  /** Any key may have changed. */
-  changedAll(): void {
-    for (const key of this.#crowds.keys()) this.grown(key, Number.POSITIVE_INFINITY);
+  /** Any key may be gone. That ends the wait of consumers of a group, and of no other client. */
+  flushed(): void {
+    const ofGroups = nameOfLine({ id: '', line: lineOfGroup('') });
+    for (const [key, { lines }] of this.#crowds) {
+      const hasGroup = [...lines.keys()].some((name) => name.startsWith(ofGroups));
+      if (hasGroup) this.grown(key, Number.POSITIVE_INFINITY);
+    }
   }
 
   #callAll(): void {
@@ -114,7 +123,7 @@ export class WaitingRoom {
   }
 }
 
-function nameOfLine({ line, id }: Ticket): string {
+function nameOfLine({ line, id }: Pick<Ticket, 'id' | 'line'>): string {
   return line === undefined ? `alone ${id}` : `line ${line}`;
 }
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type Ticket, WaitingRoom } from '../../lib/units/waiting-room.ts';
+import { lineOfGroup, type Ticket, WaitingRoom } from '../../lib/units/waiting-room.ts';
 
 /** A room whose turns end when the test says so. */
 function roomWith(...waiters: readonly Partial<Ticket>[]) {
@@ -99,8 +99,17 @@ describe('waiting room', () => {
   it('loses no other client when one of those that came at the same time leaves', () => {
     const { room, endTurn } = roomWith({}, {}, {}, {});
     room.leave('k', 'w2', false);
-    room.changedAll();
+    room.grown('k', Number.POSITIVE_INFINITY);
     expect(endTurn()).to.deep.equal(['w0', 'w1', 'w3']);
+  });
+
+  it('calls clients behind a flush only where a group waits', () => {
+    const pops = roomWith({ line: 'list' }, {});
+    pops.room.flushed();
+    expect(pops.endTurn()).to.deep.equal([]);
+    const consumers = roomWith({ line: lineOfGroup('g') }, { line: lineOfGroup('g') });
+    consumers.room.flushed();
+    expect(consumers.endTurn()).to.deep.equal(['w0', 'w1']);
   });
 
   it('passes on the calls of a node that is gone', () => {

@@ -2,9 +2,11 @@
  * XREAD and XREADGROUP: what is new in several streams, or what a consumer has not acknowledged.
  * With BLOCK a client waits until there is something (`blocking.ts`).
  */
+
 import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { GroupedReply, nullArray, type Reply } from '../../protocol/reply.ts';
+import { lineOfGroup } from '../../units/waiting-room.ts';
 import { elementsIn, glance } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
 import { beforeWait, blocking, type EndOfWait } from '../blocking.ts';
@@ -182,7 +184,7 @@ function reads(forGroup: boolean): Handler {
   };
   // Each group gets every entry.
   const lineOf = (args: readonly Buffer[]): string =>
-    `group ${readReading(args, true).reader?.group}`;
+    lineOfGroup(readReading(args, true).reader?.group ?? '');
   return blocking(forGroup ? { ...waiting, takenFrom: firstKeyOf, lineOf, endOf } : waiting);
 }
 
