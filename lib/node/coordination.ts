@@ -290,11 +290,15 @@ export class Coordination {
     return !topology.isChanging && !topology.isActive(topology.selfId);
   }
 
-  /** A node that leaves gives its hints away before it stops: else the members wait for it. */
+  /**
+   * A node that leaves gives its hints away before it stops: else the members wait for it. Any node
+   * tells an owner that has just started what its clients have got: else that is put back.
+   */
   async #givenAway(): Promise<void> {
     const { system, hints } = this.#needed;
     for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
-      if (!this.#isOut() || hints.pending === 0) return;
+      const hasHints = this.#isOut() && hints.pending > 0;
+      if (!hasHints && !this.operations.parcels.hasUnheardNews) return;
       await pause(system.timers, lookMs);
     }
   }

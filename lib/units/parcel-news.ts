@@ -39,6 +39,11 @@ export class ParcelNews {
     this.#keptMs = keptMs;
   }
 
+  /** Whether an owner has yet to hear of any. */
+  get isPending(): boolean {
+    return this.#unheard.size > 0;
+  }
+
   /** `takenAtMs`: if that is long ago. */
   add(owner: number, number: number, takenAtMs: number = Number.POSITIVE_INFINITY): void {
     this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, takenAtMs);

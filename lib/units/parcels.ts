@@ -90,6 +90,11 @@ export class Parcels {
     for (const parcel of await this.#stored.read()) this.#keep(parcel.number, parcel, true);
   }
 
+  /** Whether an owner may keep what a client has got, for all that this node has told it. */
+  get hasUnheardNews(): boolean {
+    return this.#news.isPending;
+  }
+
   /** Where no other node can lose the answer: it goes back only if the client has gone. */
   local(taken: readonly Taken[]): Parcel {
     return {

@@ -1,6 +1,7 @@
 /** Elements that clients take out of keys, while the nodes between the key and the client die. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
+import { unitKinds } from '../../lib/units/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** From the request to the answer it takes about 5 ms. */
@@ -223,6 +224,20 @@ describe('an element on its way to its client', () => {
     const twice = jobs.filter((job, at) => jobs.indexOf(job) < at);
     expect(jobs.length).to.be.above(50);
     expect(twice).to.deep.equal([]);
+  });
+
+  it('comes once if the node of its client stops before an owner has heard of that', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'last')) as readonly string[];
+    const [, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
+    await ring.run(other, 'RPUSH', 'last', 'job');
+    ring.withheld.add(unitKinds.delivered);
+    expect(await ring.run(other, 'LPOP', 'last')).to.equal('job');
+    await ring.time.advance(210);
+    ring.withheld.clear();
+    await ring.time.run(ring.stop(other));
+    await ring.time.run(ring.start(other));
+    await ring.time.advance(backMs);
+    expect(await ring.run(other, 'LRANGE', 'last', 0, -1)).to.deep.equal([]);
   });
 
   it('comes once, however long an owner stands still or is cut off that may keep it', async () => {
