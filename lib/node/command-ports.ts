@@ -1,5 +1,5 @@
 /** Puts the commands on top of the other parts: what they need of them (commands/ports.ts). */
-import { nothing, outcomeOf } from '../base/later.ts';
+
 import { contextCodec } from '../causal/context.ts';
 import { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import { EditLines } from '../commands/edit-lines.ts';
@@ -7,11 +7,15 @@ import { keyEvents } from '../commands/notifier.ts';
 import type { RingChanges as Changes, Ports } from '../commands/ports.ts';
 import { Saves } from '../commands/saves.ts';
 import { placeOfStorageKey } from '../records/place.ts';
+import { WeightedGate } from '../runtime/weighted-gate.ts';
 import { parseDataKey } from '../storage/keys.ts';
 import type { Unit } from '../units/unit.ts';
 import type { Anatomy } from './anatomy.ts';
 import { dynamoFields, persistenceFields } from './dynamo-info.ts';
 import type { NodePorts } from './node.ts';
+
+/** Keys that are made to agree with their elements at a time: a split may leave thousands. */
+const revivalsMax = 32;
 
 /** Also tells which keys expire: every owner finds out, the first one that is up tells. */
 export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
@@ -25,6 +29,7 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
       dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
     } else dispatch.notifier.mayMiss('expiryLeftToOthers');
   };
+  const revivals = new WeightedGate(revivalsMax);
   sweeper.onHidden = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);
     const unit = (one: Unit): void => one.revive(db, key);
@@ -34,7 +39,8 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
     // No client has asked to end the key, so no acknowledged element may be overlooked.
     const { n, r, w } = coordinator.quorum(db);
     const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;
-    outcomeOf(() => units.run({ keys: [{ db, key }], r: asked }, unit), nothing, again);
+    const revive = async (): Promise<void> => units.run({ keys: [{ db, key }], r: asked }, unit);
+    revivals.run(1, revive).catch(again);
   };
   return dispatch;
 }

@@ -18,6 +18,7 @@ import { type Place, placeOfStorageKey } from '../records/place.ts';
 import { isDead, versionVectorIn } from '../records/stored-record.ts';
 import type { System } from '../runtime/ports.ts';
 import { sideBySide } from '../runtime/side-by-side.ts';
+import { WeightedGate } from '../runtime/weighted-gate.ts';
 import { crateRange, elementRange, fillOf, isCrate } from '../storage/element-keys.ts';
 import type { Put } from '../storage/storage.ts';
 import type { Store } from '../storage/store.ts';
@@ -31,6 +32,8 @@ import { nonEmpty } from './rows/rows.ts';
 const pageRows = 250;
 /** The same for several keys together. */
 const groupRows = 750;
+/** What a key without a list counts for among a thousand that are asked about. */
+const unlistedRows = 50;
 
 /** How often to look for crates that were left, and how old those are. Copies take seconds. */
 const leftMs = 3_600_000;
@@ -44,6 +47,8 @@ export class DeadElements {
   readonly #system: System;
   readonly #isAlone: () => boolean;
   readonly #long: LongRemovals;
+  /** For the keys that are to be forgotten, which come by the thousand. */
+  readonly #gate = new WeightedGate(groupRows);
   /** Keys in which a long removal has left elements. */
   readonly #withOthers: Place[] = [];
   /** Since the start. */
@@ -148,7 +153,16 @@ export class DeadElements {
 
   /** Removes the dead elements of a key. False: it has others, or so many that they go later. */
   async removeOf(head: Place): Promise<boolean> {
-    return !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
+    const remove = async (): Promise<boolean> =>
+      !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
+    return this.#inTurn(head, remove);
+  }
+
+  #inTurn<T>(head: Place, work: () => Promise<T>): Promise<T> {
+    const { rows } = this.#replica;
+    const mayHoldAny = !head.isElement && rows.mayHoldElements(head);
+    const count = mayHoldAny ? (rows.lists.countOf(head) ?? unlistedRows) : 0;
+    return count === 0 ? work() : this.#gate.run(count, work);
   }
 
   /** Looks at as many rows as take a moment, and leaves the others to a long removal. */
@@ -206,7 +220,11 @@ export class DeadElements {
    * What the elements of a key have seen, dead or alive; without those in crates, which may be
    * written ahead for its next life.
    */
-  async seenBelow(head: Place): Promise<VersionVector> {
+  seenBelow(head: Place): Promise<VersionVector> {
+    return this.#inTurn(head, () => this.#readSeen(head));
+  }
+
+  async #readSeen(head: Place): Promise<VersionVector> {
     let seen = nothingSeen;
     const { rows } = this.#replica;
     if (!rows.mayHoldElements(head)) return seen;

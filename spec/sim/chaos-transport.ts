@@ -183,6 +183,7 @@ export class ChaosTransport implements Transport {
 
   #note(kind: number, body: Buffer): void {
     if (kind === peerKinds.delegate) this.#options.mark('batch delegated');
+    if (kind === peerKinds.elements) this.#options.mark('elements asked for');
     if (kind !== peerKinds.forward) return;
     if (this.#forwarded.has(body)) this.#options.mark('forward repeated');
     this.#forwarded.add(body);

@@ -108,3 +108,20 @@ describe('a hash that was flushed, made anew and deleted while an owner was away
     }
   });
 });
+
+describe('hashes that expire', () => {
+  it('are forgotten without a unit of work for each', async () => {
+    const ring = await new SimRing(77, { nodes: 3 }).found();
+    for (let at = 0; at < 30; at += 1) {
+      await ring.run(0, 'HSET', `hash${at}`, 'a', 1, 'b', 2);
+      await ring.run(0, 'PEXPIRE', `hash${at}`, 1000);
+    }
+    const marks: string[] = [];
+    ring.onMark = (name) => marks.push(name);
+    await ring.time.advance(200_000);
+    expect(marks).to.not.include('elements asked for');
+    for (const node of ring.present) {
+      expect((await ring.info(node)).get('records'), `at n${node + 1}`).to.equal('0');
+    }
+  });
+});

@@ -131,6 +131,8 @@ export class ElementWatch {
   #isHollow(head: Place): boolean {
     const row = this.#shownRow(head);
     if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
+    // The reaper has removed its elements, and is about to forget it.
+    if (readStanding(row).standing === 'expired') return false;
     return this.collections.find(head, row)?.of(collectionIn(row)).size === 0;
   }
 
