@@ -5,7 +5,7 @@
  * changes; in broadcast mode a client hears of every key with its prefixes, of those that change
  * together in one message for each prefix. Over a ring a node with such clients has the other
  * members send it the keys that they change, and hears that all have changed where some of that may
- * have been lost (pubsub/ring-peers.ts).
+ * have been lost (pubsub/ring-peers.ts) or never told (`untold-changes.ts`).
  *
  * Invariant: an answer that was read before a change leaves before the news of that change, so a
  * client never keeps an old value for good.

@@ -1,6 +1,6 @@
 /**
- * WAIT for many keys: how many owners hold everything that was
- * acknowledged in a slot, told by the hashes of whole slots. The answers are lower bounds.
+ * WAIT for many keys: how many owners hold everything that was acknowledged in a slot, told by the
+ * hashes of whole slots. The answers are lower bounds.
  *
  *   request  a set of slots (`SlotSet`)
  *   answer   u8 flags | the hash of each of these slots, as two i32; none while they are not known

@@ -131,7 +131,7 @@ export class ElementWatch {
   #isHollow(head: Place): boolean {
     const row = this.#shownRow(head);
     if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
-    // The reaper has removed its elements, and is about to forget it.
+    // The reaper removes the elements of an expired key, and then forgets it.
     if (readStanding(row).standing === 'expired') return false;
     return this.collections.find(head, row)?.of(collectionIn(row)).size === 0;
   }
