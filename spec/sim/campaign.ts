@@ -83,8 +83,8 @@ export class Campaign {
   #work(directory: string, onOutcome: (outcome: Outcome) => void): Promise<void> {
     const worker = fork(join(directory, 'spec/sim/worker.ts'), {
       cwd: directory,
-      // Each has a core for itself, or less.
-      execArgv: ['--single-threaded-gc', ...runsTypeScript],
+      // Each has a core for itself, or less, and makes garbage by the gigabyte.
+      execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...runsTypeScript],
     });
     this.#workers.push(worker);
     return new Promise((resolve, reject) => {

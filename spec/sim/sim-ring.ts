@@ -32,6 +32,8 @@ export interface RingOptions {
 const peerPort = 17_000;
 const frameBytesMax = 64 * 1024 * 1024;
 const foundingMsMax = 60_000;
+/** What takes longer than this is slow work in the background, for which a rare look will do. */
+const shortWaitMs = 10_000;
 /** Of a clock that is a ten-thousandth too fast or too slow, in the longest run. */
 const driftMsMax = 50;
 /** What a node logs when it has been in a rare state. */
@@ -293,16 +295,17 @@ export class SimRing {
     );
   }
 
-  /** Lets time pass until `holds`, looking every 20 ms; fails after `withinMs`. */
+  /** Lets time pass until `holds`; fails after `withinMs`. It looks less often as the wait grows. */
   async until(
     holds: () => boolean | Promise<boolean>,
     withinMs: number,
     what: string,
   ): Promise<void> {
-    const endMs = this.time.nowMs + withinMs;
+    const startMs = this.time.nowMs;
     while (!(await holds())) {
-      if (this.time.nowMs >= endMs) throw new Error(`${withinMs} ms passed, and not: ${what}`);
-      await this.time.advance(20);
+      const waitedMs = this.time.nowMs - startMs;
+      if (waitedMs >= withinMs) throw new Error(`${withinMs} ms passed, and not: ${what}`);
+      await this.time.advance(waitedMs < shortWaitMs ? 20 : 500);
     }
   }
 

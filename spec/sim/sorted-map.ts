@@ -1,6 +1,7 @@
 /**
  * An ordered map from names (bytes as latin1 text, so that the order of names is that of the bytes)
- * to rows. `freeze` hands out a view that never changes: the next change goes to a copy.
+ * to rows. `freeze` hands out a view that never changes. It copies nothing: each later change leaves
+ * the row that it replaces in an undo log, where the view looks first.
  */
 export interface FrozenMap {
   get(name: string): Buffer | undefined;
@@ -8,10 +9,16 @@ export interface FrozenMap {
   range(from: string, to: string): string[];
 }
 
+/** The rows as they were at one `freeze`, of the names that changed before the next. */
+interface UndoLog {
+  readonly rows: Map<string, Buffer | undefined>;
+  next?: UndoLog;
+}
+
 export class SortedMap implements FrozenMap {
-  #names: string[];
-  #rows: Map<string, Buffer>;
-  #frozen = false;
+  readonly #names: string[];
+  readonly #rows: Map<string, Buffer>;
+  #undo: UndoLog | undefined;
 
   constructor(names: string[] = [], rows = new Map<string, Buffer>()) {
     this.#names = names;
@@ -31,7 +38,7 @@ export class SortedMap implements FrozenMap {
   }
 
   set(name: string, row: Buffer | undefined): void {
-    this.#thaw();
+    if (this.#undo?.rows.has(name) === false) this.#undo.rows.set(name, this.#rows.get(name));
     if (row !== undefined) {
       if (!this.#rows.has(name)) this.#names.splice(this.#indexOf(name), 0, name);
       this.#rows.set(name, row);
@@ -43,19 +50,37 @@ export class SortedMap implements FrozenMap {
   }
 
   freeze(): FrozenMap {
-    this.#frozen = true;
-    return new SortedMap(this.#names, this.#rows);
+    const last = this.#undo;
+    const undo: UndoLog = last?.rows.size === 0 ? last : { rows: new Map() };
+    if (last !== undefined && last !== undo) last.next = undo;
+    this.#undo = undo;
+    return {
+      get: (name) => this.#getBefore(undo, name),
+      range: (from, to) => this.#rangeBefore(undo, from, to),
+    };
   }
 
   copy(): SortedMap {
     return new SortedMap([...this.#names], new Map(this.#rows));
   }
 
-  #thaw(): void {
-    if (!this.#frozen) return;
-    this.#frozen = false;
-    this.#names = [...this.#names];
-    this.#rows = new Map(this.#rows);
+  #getBefore(undo: UndoLog, name: string): Buffer | undefined {
+    for (let log: UndoLog | undefined = undo; log !== undefined; log = log.next) {
+      if (log.rows.has(name)) return log.rows.get(name);
+    }
+    return this.#rows.get(name);
+  }
+
+  #rangeBefore(undo: UndoLog, from: string, to: string): string[] {
+    const now = this.range(from, to);
+    const changed: string[] = [];
+    for (let log: UndoLog | undefined = undo; log !== undefined; log = log.next) {
+      for (const name of log.rows.keys()) if (name >= from && name < to) changed.push(name);
+    }
+    if (changed.length === 0) return now;
+    return [...new Set([...now, ...changed])]
+      .filter((name) => this.#getBefore(undo, name) !== undefined)
+      .sort();
   }
 
   /** Where `name` is, or would be. */

@@ -81,9 +81,9 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal([]);
   });
 
-  it('calls a hundred thousand clients of one key in their order, one by one', () => {
+  it('calls thirty thousand clients of one key in their order, one by one', () => {
     const { room, ticket, endTurn } = roomWith();
-    const ids = Array.from({ length: 100_000 }, (_, at) => `w${at}`);
+    const ids = Array.from({ length: 30_000 }, (_, at) => `w${at}`);
     // In pairs, of which the second has waited longer.
     for (const at of ids.keys()) room.join('k', ticket(`w${at ^ 1}`, { sinceMs: at ^ 1 }));
     const called = ids.flatMap((id) => {

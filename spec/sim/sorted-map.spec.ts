@@ -1,0 +1,31 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { type FrozenMap, SortedMap } from './sorted-map.ts';
+
+const names = [...'abcdef'];
+
+describe('the map of a simulated disk', () => {
+  it('shows in each frozen view what it held then, whatever has changed since', () => {
+    const steps = fc.array(
+      fc.record({
+        name: fc.constantFrom(...names),
+        kind: fc.constantFrom('set', 'delete', 'freeze'),
+      }),
+      { maxLength: 40, size: 'max' },
+    );
+    fc.assert(
+      fc.property(steps, (drawn) => {
+        const map = new SortedMap();
+        const views: { view: FrozenMap; copy: SortedMap }[] = [];
+        for (const [at, { name, kind }] of drawn.entries()) {
+          if (kind === 'freeze') views.push({ view: map.freeze(), copy: map.copy() });
+          else map.set(name, kind === 'set' ? Buffer.of(at) : undefined);
+        }
+        for (const { view, copy } of views) {
+          expect(view.range('b', 'f')).to.deep.equal(copy.range('b', 'f'));
+          for (const name of names) expect(view.get(name), name).to.equal(copy.get(name));
+        }
+      }),
+    );
+  });
+});
