@@ -2,12 +2,14 @@ const bucketCount = 32;
 
 /** How often something took how long. The upper ends of the buckets are powers of two, in us. */
 export class Durations {
-  readonly #counts = new Float64Array(bucketCount);
+  /** Made with the first: most commands are never called. */
+  #counts: Float64Array | undefined;
   sumMs = 0;
 
   add(ms: number): void {
     const bucket = 32 - Math.clz32(Math.max(0, Math.ceil(ms * 1000) - 1));
     const at = Math.min(bucket, bucketCount - 1);
+    this.#counts ??= new Float64Array(bucketCount);
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
     this.sumMs += ms;
   }
@@ -16,7 +18,7 @@ export class Durations {
   cumulative(): readonly (readonly [atMostUs: number, count: number])[] {
     let sum = 0;
     const buckets: (readonly [number, number])[] = [];
-    for (const [at, count] of this.#counts.entries()) {
+    for (const [at, count] of this.#counts?.entries() ?? []) {
       sum += count;
       if (count > 0) buckets.push([2 ** at, sum]);
     }
@@ -31,7 +33,7 @@ export class Durations {
   }
 
   reset(): void {
-    this.#counts.fill(0);
+    this.#counts = undefined;
     this.sumMs = 0;
   }
 }

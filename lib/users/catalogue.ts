@@ -35,8 +35,12 @@ export class Catalogue {
     const setOf = (names: Iterable<string>): CommandSet => CommandSet.of(places, names);
     this.all = setOf(this.names);
     this.none = setOf([]);
+    const subcommands = this.names.filter((name) => name.includes('|'));
+    const parents = new Set(subcommands.map((name) => name.slice(0, name.indexOf('|'))));
     const familyOf = (parent: string): readonly string[] =>
-      this.names.filter((name) => name === parent || name.startsWith(`${parent}|`));
+      parents.has(parent)
+        ? [parent, ...subcommands.filter((name) => name.startsWith(`${parent}|`))]
+        : [parent];
     this.families = new Map(this.names.map((name) => [name, setOf(familyOf(name))]));
     this.categories = new Map(
       categories.map((category) => {
