@@ -1,6 +1,6 @@
 /** Scripts that run again, or together with others, without their clients knowing. */
 import { expect } from 'chai';
-import { until, useRing } from '../support/ring-process.ts';
+import { useRing } from '../support/ring-process.ts';
 
 const directives = ['--request-timeout-ms', '20000'];
 
@@ -15,6 +15,13 @@ for (const nodes of [1, 3]) {
     const forEachKey = (kind: string, statement: string): string =>
       `for i = 1, 50 do local key = '${kind}' .. i ${statement} end`;
 
+    /** At keys, by all nodes. Void runs count too. */
+    async function looks(): Promise<number> {
+      const stats = await Promise.all(ring().nodes.map(({ client }) => client.info('stats')));
+      const counts = [...stats.join('').matchAll(/keyspace_(?:hits|misses):(\d+)/g)];
+      return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+    }
+
     before(async () => {
       for (const [kind, { write }] of Object.entries(kinds)) {
         await ring()
@@ -27,14 +34,11 @@ for (const nodes of [1, 3]) {
 
     for (const [kind, { read }] of Object.entries(kinds)) {
       it(`does not run again for each of them: ${kind}`, async () => {
-        const node = ring().node(0);
-        const say = (what: string): string => `redis.log(redis.LOG_WARNING, '${what} ${kind}')`;
         const loop = forEachKey(kind, `sum = sum + redis.call(${read})`);
-        const script = `${say('begins')} local sum = 0 ${loop} return sum`;
-        expect(await node.client.eval(script, 0)).to.equal(1275);
-        await node.client.eval(say('ended'), 0);
-        await until('the log is written', async () => node.log.includes(`ended ${kind}`));
-        expect(node.log.split(`begins ${kind}`).length - 1, 'runs').to.be.within(1, 5);
+        const script = `local sum = 0 ${loop} return sum`;
+        const before = await looks();
+        expect(await ring().node(0).client.eval(script, 0)).to.equal(1275);
+        expect(((await looks()) - before) / 50, 'runs').to.be.within(1, 5);
       });
     }
   });
