@@ -26,7 +26,8 @@ export class Diagnostics {
   readonly #slowLog: SlowLog;
   readonly #longWaits: LongWaits;
   readonly #notes = new RequestNotes();
-  readonly #monitors = new Set<Client>();
+  /** Each with what takes back its `onLeave`. */
+  readonly #monitors = new Map<Client, () => void>();
   /** See `answeredAtMs`; -1: has to be read. */
   #nowMs = -1;
   /** Commands that took long and are not in the log yet. */
@@ -81,13 +82,18 @@ export class Diagnostics {
   }
 
   monitor(client: Client): void {
-    client.session.isMonitor = true;
-    this.#monitors.add(client);
-    client.session.onLeave(() => this.stopMonitor(client));
+    const { session } = client;
+    if (session.isGone) return;
+    session.isMonitor = true;
+    this.#monitors.set(
+      client,
+      session.onLeave(() => this.stopMonitor(client)),
+    );
   }
 
   stopMonitor(client: Client): void {
     client.session.isMonitor = false;
+    this.#monitors.get(client)?.();
     this.#monitors.delete(client);
   }
 
@@ -102,7 +108,7 @@ export class Diagnostics {
     const line = `${seconds} [${session.db} ${session.source}] ${words}`;
     const message = new Prepared(new SimpleString(line));
     const send = (): void => {
-      for (const client of this.#monitors) client.pushBehind(message);
+      for (const client of this.#monitors.keys()) client.pushBehind(message);
     };
     if (unit === undefined) send();
     else unit.unlessVoid(send);
