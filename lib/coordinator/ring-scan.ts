@@ -56,10 +56,8 @@ export async function scanRing(
   // The layout has changed, and an owner in the new one may have answered before it was filled.
   if (ring.reading !== reading) return scanRing(parts, request, endMs);
   const next = Math.min(...answers.map(({ answer }) => answer.next ?? positionEnd));
-  refuseGaps(parts, request, {
-    to: next,
-    answered: answers.map(({ member }) => member),
-  });
+  const gap = gapIn(parts, request, { to: next, answered: answers.map(({ member }) => member) });
+  if (gap !== undefined) throw gap;
   const winners = new Map<string, RingEntry>();
   for (const { member, answer } of answers) {
     for (const entry of answer.entries) {
@@ -92,11 +90,12 @@ function isNewer(a: RingEntry, b: RingEntry): boolean {
   return a.stamp !== b.stamp ? a.stamp > b.stamp : !a.visible;
 }
 
-function refuseGaps(
+/** The refusal, if too few owners of some partition have answered. */
+function gapIn(
   { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
-  { db, from, slots }: ScanRequest,
+  { db, from, slots }: Omit<ScanRequest, 'count'>,
   { to, answered }: { to: number; answered: readonly number[] },
-): void {
+): Error | undefined {
   const needed = overlappingR(ring.n, settings().quorum(db).w);
   const last = ring.partitionOf(Math.min(slotAt(to), slotCount - 1));
   const slotsEach = slotCount / ring.reading.partitions;
@@ -105,8 +104,9 @@ function refuseGaps(
     if (slots !== undefined && slots.nextFrom(first) >= first + slotsEach) continue;
     const owners = ring.ownersOf(first);
     const asked = owners.filter((owner) => answered.includes(owner)).length;
-    if (asked < needed) throw tooFew(needed, asked);
+    if (asked < needed) return tooFew(needed, asked);
   }
+  return undefined;
 }
 
 export async function countRing(
@@ -126,7 +126,12 @@ export async function countRing(
     const held = counted.reduce((total, { answer }) => total + of(answer), 0);
     return Math.round((held * partitions) / Math.max(1, places));
   };
-  return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires) };
+  const answered = counted.map(({ member }) => member);
+  const mayBeMore =
+    answers.some(({ answer }) => answer.keys > 0) ||
+    (answered.length < loads.size &&
+      gapIn(parts, { db, from: 0 }, { to: positionEnd, answered }) !== undefined);
+  return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires), mayBeMore };
 }
 
 /** Kept, because clients ask for INFO when they connect, and that counts every database. */

@@ -52,7 +52,7 @@ describe('a scan over the ring', () => {
     await look();
     expect(new Set(looked)).to.deep.equal(new Set([1, 2]));
     const counts = await world.time.run(countRing(world.node('d').parts, 0));
-    expect(counts).to.deep.equal({ keys: places.length, expires: 0 });
+    expect(counts).to.include({ keys: places.length, expires: 0 });
     await world.end();
   });
 

@@ -26,6 +26,25 @@ describe('SAVE in a ring of more members than copies', () => {
     }
     expect(loaded).to.be.above(0);
   });
+
+  for (const away of [2, 3]) {
+    it(`keeps the last file while ${away} owners of the only key are away`, async () => {
+      const ring = await new SimRing(2, { nodes: 7 }).found();
+      await ring.run(0, 'SET', 'only', 'v');
+      await ring.time.advance(500);
+      const holds = (node: number): boolean =>
+        [...ring.at(node).disk.rows.keys()].some((name) => name.endsWith('only'));
+      await ring.until(() => ring.present.filter(holds).length === 3, 10_000, 'it is on the disks');
+      const other = ring.present.find((node) => !holds(node)) ?? 0;
+      expect(await ring.run(other, 'SAVE')).to.equal('+OK');
+      for (const node of ring.present.filter(holds).slice(0, away)) ring.crash(node, 'process');
+      await ring.time.advance(3000);
+      expect(await ring.run(other, 'SAVE')).to.match(/^-UNAVAILABLE/);
+      await ring.startAll();
+      await ring.run(other, 'FLUSHALL');
+      expect(await ring.run(other, 'DYN.LOAD')).to.equal(1);
+    });
+  }
 });
 
 describe('DYN.LOAD', () => {

@@ -161,8 +161,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/coordinator/ring-scan.ts',
-        find: 'if (asked < needed) throw',
-        replace: 'if (asked < Math.min(0, needed)) throw',
+        find: 'if (asked < needed) return',
+        replace: 'if (asked < Math.min(0, needed)) return',
       },
     ],
   },

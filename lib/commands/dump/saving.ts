@@ -94,8 +94,9 @@ async function* dumpOf(call: Call): AsyncGenerator<Buffer> {
   if (!Buffer.isBuffer(libraries)) throw failureOf(libraries);
   yield writer.libraries(libraries);
   for (let db = 0; db < settings.number('databases'); db += 1) {
-    // Each walk passes the keys of all databases.
-    if ((await call.coordinator.counts(db, 'whole ring')).keys > 0) yield* keysIn(call, db, writer);
+    const { keys, mayBeMore } = await call.coordinator.counts(db, 'whole ring');
+    // Each walk passes the keys of all databases, and fails if too many of their owners are away.
+    if (keys > 0 || mayBeMore === true) yield* keysIn(call, db, writer);
   }
   yield writer.end();
 }

@@ -93,6 +93,8 @@ export type Extent = 'own slots' | 'whole ring';
 export interface DatabaseCounts {
   readonly keys: number;
   readonly expires: number;
+  /** Over a ring they are estimates: even a database of 0 keys has to be searched to be sure. */
+  readonly mayBeMore?: boolean;
 }
 
 /** Another node, which is the first healthy owner. */
