@@ -74,11 +74,13 @@ function cut(text: Buffer | undefined): string {
   return text?.subarray(0, quotedBytesMax).toString() ?? '';
 }
 
+export const corruptHere = 'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt here';
+
 const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => string } = {
   locked: dataDirectory,
   'cannot-open': dataDirectory,
   format: dataDirectory,
-  corrupt: () => 'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt here',
+  corrupt: () => corruptHere,
   fenced: dataDirectory,
   unknown: () => 'UNCERTAIN acknowledged by 0 of 1, the disk failed during the write',
   full: dataDirectory,

@@ -211,6 +211,8 @@ export interface Ports {
   /** `# Persistence`-like facts of the storage and the `dynamo` section. */
   persistence(): InfoFields;
   dynamo(): InfoFields;
+  /** Found since the start. */
+  corruptRecords(): number;
   /** Keys removed because their time had come, since start. */
   expiredKeys(): number;
   /** Resets what CONFIG RESETSTAT resets below the commands. */

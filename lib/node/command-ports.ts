@@ -88,6 +88,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
     delegate: (peer, body) => delegation.send(peer, body),
     persistence: () => persistenceFields(anatomy, saves),
     dynamo: () => dynamoFields(anatomy, ports.process().eventLoopDelayP99Ms),
+    corruptRecords: () => anatomy.store.corruptRecords,
     expiredKeys: () => sweeper.expiredKeys,
     resetStatistics: () => {
       counts.reset();

@@ -151,8 +151,12 @@ export function placeOfElement(
   name: Buffer | string,
   isNew = false,
 ): Place {
+  return placeBehind(head, elementKey(head.storageKey, kind, name), isNew);
+}
+
+/** Of a storage key that goes on behind that of `head`, whatever with. */
+export function placeBehind(head: Place, key: Buffer, isNew = false): Place {
   const { db, slot, hash32 } = head;
-  const key = elementKey(head.storageKey, kind, name);
   const hash = elementHash(hash32, key, head.storageKey.length);
   const place = new Place(db, slot, hash32, key, hash, isNew);
   place.head = head;
@@ -161,12 +165,7 @@ export function placeOfElement(
 
 /** A new crate of the key at `head`. */
 export function placeOfCrate(head: Place, fill: Dot, index: number): Place {
-  const { db, slot, hash32 } = head;
-  const key = crateKey(head.storageKey, fill, index);
-  const hash = elementHash(hash32, key, head.storageKey.length);
-  const place = new Place(db, slot, hash32, key, hash, true);
-  place.head = head;
-  return place;
+  return placeBehind(head, crateKey(head.storageKey, fill, index), true);
 }
 
 /** The key that an element belongs to. */

@@ -11,7 +11,7 @@ import { after, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { plainSibling, putCoveringAll, type Record, type Stamp } from '../causal/record.ts';
 import type { StampClock } from '../causal/stamp-clock.ts';
 import { expiryIn, newestSeen, successorStamp } from '../causal/successor.ts';
-import { withoutFlushed } from '../causal/visible.ts';
+import { holdsCollection, withoutFlushed } from '../causal/visible.ts';
 import { ActorRule } from '../records/actor-rule.ts';
 import { notedOver } from '../records/agenda.ts';
 import { type Current, type CurrentRow, HeldRow, type Issuers } from '../records/current.ts';
@@ -213,13 +213,18 @@ export class Replica {
     decide: (current: Current) => Decision<T>,
     access: 'change' | 'overwrite' = 'change',
   ): Later<T> {
-    const change = (row: Buffer | undefined, pending: Pending | undefined): Step<T> => {
-      const current = this.#changes.current(place, row);
+    const change = (
+      row: Buffer | undefined,
+      pending: Pending | undefined,
+      current = this.#changes.current(place, row),
+    ): Step<T> => {
       const { record, result } = decide(current);
       if (record === undefined) return { pending, result };
       return { pending: this.#replace(place, row, current, record), result };
     };
-    return this.rows.change(place, access, (row, pending) => {
+    return this.rows.change(place, access, (row, pending, corrupt) => {
+      if (corrupt !== undefined)
+        return this.#overCorrupt(place, (all) => change(row, pending, all));
       if (row === undefined || collectionIn(row) === 0) return change(row, pending);
       // The key is held meanwhile, so this stays its row.
       const kept = own(row);
@@ -227,13 +232,30 @@ export class Replica {
     });
   }
 
+  /** The key may have had elements, which would show again unless the write has seen them. */
+  #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): Later<Step<T>> {
+    const { collections } = this.elements;
+    return after(this.#withCollection(place, undefined), () => {
+      const current = this.#changes.current(place, undefined);
+      current.elements = collections.find(place, undefined)?.seen ?? current.elements;
+      collections.forgetKey(place);
+      this.elements.noteEmptied(place);
+      return change(current);
+    });
+  }
+
   #replace(place: Place, row: Buffer | undefined, current: CurrentRow, record: Record): Pending {
+    const { collections } = this.elements;
+    const isEnded = row !== undefined && collectionIn(row) !== 0 && !holdsCollection(record);
+    const holes = isEnded ? collections.holesOf(place) : [];
     const pending = this.#changes.replace(this.rows, place, row, current, record);
-    if (pending.hasFailed) this.elements.collections.forgetKey(place);
+    if (pending.hasFailed) collections.forgetKey(place);
+    // Corrupt rows go with their collection, so that the same elements can be written again.
+    for (const hole of holes) outcomeOf(() => this.upkeep.dropCorrupt(hole), nothing, nothing);
     return pending;
   }
 
-  #withCollection(place: Place, row: Buffer): Later<void> {
+  #withCollection(place: Place, row: Buffer | undefined): Later<void> {
     if (!this.elements.collections.isMissing(place, row)) return undefined;
     return after(this.elements.collections.load(place, row), () =>
       this.#withCollection(place, row),

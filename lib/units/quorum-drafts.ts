@@ -14,6 +14,7 @@ import type { DigestReads } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
+import { mend } from '../coordinator/writes/record-trade.ts';
 import type { Place } from '../records/place.ts';
 import type { OpenDraft } from '../replica/draft.ts';
 import { doesWithoutIn, type LookUp } from '../replica/look-up.ts';
@@ -40,7 +41,7 @@ export interface Terms {
 }
 
 type QuorumParts = ReadParts &
-  Pick<Parts, 'damage' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
+  Pick<Parts, 'damage' | 'expiries' | 'lastMessages' | 'store' | 'succession' | 'terms'>;
 
 export class QuorumDrafts {
   readonly #parts: QuorumParts;
@@ -52,8 +53,8 @@ export class QuorumDrafts {
   }
 
   /**
-   * As `Drafts.together`, on what a quorum holds of the keys; undefined: the loan has ended before.
-   * `known`: hands out these keys alone.
+   * As `Drafts.together`, on what a quorum holds of the keys; undefined: the loan has ended before,
+   * or what was read does not count any more. `known`: hands out these keys alone.
    */
   async together<A>(
     places: readonly Place[],
@@ -63,6 +64,7 @@ export class QuorumDrafts {
     const { replica, system, expiries, succession } = this.#parts;
     const { looksUp, loan, life } = terms;
     const { flushed } = replica;
+    const { epoch } = replica.actors;
     const beganMs = system.clock.monotonicMs();
     const known = await this.#read(places, terms);
     const nowMs = await expiries.settled(flatOf(known.values(), ({ siblings }) => siblings));
@@ -73,6 +75,8 @@ export class QuorumDrafts {
       if (!loan.isInForce()) return undefined;
       // Others may have decided on this node's own keys meanwhile.
       if (succession.hasCeasedSince(beganMs)) return undefined;
+      // Rows have proved corrupt while they were loaded: other owners have to give them back.
+      if (replica.actors.epoch !== epoch) return undefined;
       const openKnown: OpenDraft = (place, flushedBy = 0) => {
         const record = known.get(place.id);
         const isKnown = place.isElement || record !== undefined;
@@ -105,7 +109,7 @@ export class QuorumDrafts {
   ): Promise<ReadonlyMap<string, Record>> {
     const known = new Map<string, Record>();
     const readOne = (place: Place): Later<unknown> => {
-      if (place.isElement) return undefined;
+      if (place.isElement) return this.#mendIfCorrupt(place);
       const enough = rOf(place);
       const read = (most: number): Promise<Record> =>
         this.#known(place, { most, enough }, loan.lenderOf(place));
@@ -144,6 +148,11 @@ export class QuorumDrafts {
     if (asksNow) await elements.confirm(place, r, lender, enough);
     elements.hasRead(place);
     return record;
+  }
+
+  #mendIfCorrupt(element: Place): Later<unknown> {
+    const isCorrupt = this.#parts.store.corruptRow(element.storageKey).length > 0;
+    return isCorrupt ? mend(this.#parts, element) : undefined;
   }
 
   async #takeOver(place: Place, record: Record): Promise<void> {

@@ -5,6 +5,7 @@ import { ErrorReply, type Reply } from '../../protocol/reply.ts';
 import { DumpFileReader, type DumpPart } from '../../rdb/dump-file.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
+import { corruptHere } from '../errors.ts';
 import { beside, unseen } from '../unseen.ts';
 
 /** What is read from the disk at once. */
@@ -12,6 +13,7 @@ const pieceBytes = 1024 * 1024;
 /** Keys that are stored at the same time. Their bytes may be as many elements, each a record. */
 const roundKeys = 100;
 const roundBytes = 64 * 1024;
+const isThere = /^BUSYKEY|^ERR Library .* already exists$/;
 
 /** Answers how many keys it has stored. */
 async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
@@ -92,10 +94,19 @@ class Loader {
     const round = this.#round;
     this.#round = [];
     this.#roundBytes = 0;
-    const restores = round.map(({ db, request }) => this.#run(db, 'restore', request));
+    const restores = round.map(({ db, request }) => this.#restore(db, request));
     const replies = await Promise.all(restores);
     this.#stored += replies.filter((reply) => !(reply instanceof ErrorReply)).length;
     for (const reply of replies) this.#check(reply);
+  }
+
+  /** A key with corrupt rows cannot be read, and so not be replaced; but it can be deleted. */
+  async #restore(db: number, request: Request): Promise<Reply | undefined> {
+    const reply = await this.#run(db, 'restore', request);
+    const isCorrupt = reply instanceof ErrorReply && reply.text === corruptHere;
+    if (!isCorrupt || !this.#replaces) return reply;
+    await this.#run(db, 'del', ['DEL', ...request.slice(1, 2)]);
+    return this.#run(db, 'restore', request);
   }
 
   async #run(db: number, name: string, request: Request): Promise<Reply | undefined> {
@@ -105,7 +116,7 @@ class Loader {
 
   /** What is there already stays; that is no failure. */
   #check(reply: Reply | undefined): void {
-    if (!(reply instanceof ErrorReply) || /^BUSYKEY|already exists$/.test(reply.text)) return;
+    if (!(reply instanceof ErrorReply) || isThere.test(reply.text)) return;
     throw new RedisError(`${reply.text} (${this.#stored} keys were loaded: try again)`);
   }
 }

@@ -58,8 +58,19 @@ function write(call: Call): Promise<void> {
       throw error;
     }
     await file.close();
+    await keepLastWhole(call, name);
     await files.rename(aside, name);
   });
+}
+
+/** A node that is alone saves what it can read: the rest may be in the last file alone. */
+async function keepLastWhole({ ports }: Call, name: string): Promise<void> {
+  if (ports.severalMembers || ports.corruptRecords() === 0) return;
+  const file = `${name}.before-damage`;
+  const names = await ports.files.names();
+  if (!names.includes(name) || names.includes(file)) return;
+  await ports.files.rename(name, file);
+  ports.system.log.warning('records are corrupt: the dump before this one is kept', { file });
 }
 
 /** The directory has files of the node, and whatever else lies there is not to be lost either. */

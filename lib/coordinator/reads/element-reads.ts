@@ -186,12 +186,18 @@ export class ElementReads {
   async #compare(member: number, head: Place): Promise<ElementsPage> {
     const { ring, system, trees } = this.#parts;
     for (let left = looksMax; ; left -= 1) {
-      const isStored = ring.allCan('same-slot') && (await this.#isStored(head));
+      // The hashes in memory know nothing of rows that have gone bad on the disk.
+      const mayCompare = ring.allCan('same-slot') && !this.#hasHoles(head);
+      const isStored = mayCompare && (await this.#isStored(head));
       const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
       const page = await this.#ask(member, head, 0, fromTheFirst, slotHash);
       if (!page.hasMore || left === 1) return page;
       await pause(system.timers, lookAgainMs);
     }
+  }
+
+  #hasHoles(head: Place): boolean {
+    return this.#parts.replica.elements.collections.holesOf(head).length > 0;
   }
 
   #remember(name: string, { id }: Place, number: number): void {
@@ -233,9 +239,11 @@ export class ElementReads {
   /** `elements`: a page of all, in their order. */
   async #mergeUnlike(from: string, head: Place, elements: Elements): Promise<void> {
     const { replica, store } = this.#parts;
+    const hasHoles = this.#hasHoles(head);
     // After a delete the member may still have a million rows that count for nothing.
     const unknown = elements.filter(({ element, record }) => {
       const place = placeOfElementKey(head, element);
+      if (hasHoles) replica.rows.uncache(place);
       const isDead = replica.elements.isCovered(place, decodeVersionVector(record, 0));
       return !isDead && !this.#holds(place, record);
     });

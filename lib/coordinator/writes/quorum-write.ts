@@ -122,7 +122,8 @@ export class QuorumWrite implements WaitLimit {
   /** undefined: it is in no line of its key. */
   #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
   #knowsKey = false;
-  #knowsElements = false;
+  /** The epoch in which it has asked for the elements: a new one may have found rows corrupt. */
+  #knowsElementsIn: number | undefined;
   #isMended = false;
   /** The answer, if it is an error. */
   #refusal: RedisError | undefined;
@@ -237,8 +238,9 @@ export class QuorumWrite implements WaitLimit {
     else if (error === lacksElements) {
       // Elements count as seen only under a key that shows them.
       for (const record of this.#elsewhere(known)) await parts.replica.absorb(this.#place, record);
+      const { epoch } = parts.replica.actors;
       await this.#confirmElements(r);
-      this.#knowsElements = true;
+      this.#knowsElementsIn = epoch;
     } else if (error instanceof StoreError && error.code === 'corrupt' && !this.#isMended) {
       this.#isMended = true;
       await new QuorumRead(parts, this.#place, r).start();
@@ -290,7 +292,8 @@ export class QuorumWrite implements WaitLimit {
     const isOwner = this.#share === this.#tools.parts.ring.self;
     const records = [current.record, ...this.#elsewhere(known)];
     const isBehind = isOwner && this.#lacksKey(current);
-    const lacks = isBehind || (isOwner && !this.#knowsElements && records.some(holdsCollection));
+    const knowsElements = this.#knowsElementsIn === this.#tools.parts.replica.actors.epoch;
+    const lacks = isBehind || (isOwner && !knowsElements && records.some(holdsCollection));
     const { undecided } = this.#tools;
     if (lacks || undecided.hasLine(this.#place)) {
       this.#inLine ??= { behind: undecided.joinLine(this.#place, this.#undecided) };

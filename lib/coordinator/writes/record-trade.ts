@@ -40,6 +40,9 @@ export async function trade(
 export async function mend(parts: ReadParts, place: Place): Promise<boolean> {
   const needed = soundCopiesNeeded(parts, place.db);
   if (needed < 1) return false;
+  const { ring, replica } = parts;
+  // Else what is in memory may be the only copy at hand.
+  if (ring.countUp(ring.ownersOf(place.slot)) > needed) replica.rows.uncache(place);
   try {
     await new QuorumRead(parts, place, needed).start();
     return true;

@@ -8,7 +8,7 @@ import { hashableKey } from '../../base/hashable.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
 import type { Dot } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
-import type { Place } from '../../records/place.ts';
+import { type Place, placeBehind } from '../../records/place.ts';
 import { crateRange, elementRange, isCrate } from '../../storage/element-keys.ts';
 import type { Put, Range } from '../../storage/storage.ts';
 import type { Store } from '../../storage/store.ts';
@@ -21,7 +21,10 @@ export interface ReadingPorts {
   inTurns(steps: Iterable<void>): Promise<void>;
   /** A large collection is being read, until this settles: other long work can wait. */
   readsLarge(reading: PromiseLike<void>): void;
-  /** A row could not be read: what this node remembers of its writes has a hole. */
+  /**
+   * A row could not be read: what this node remembers of its writes has a hole, and so may what it
+   * has heard from other owners. A new epoch begins.
+   */
   damaged(): void;
 }
 
@@ -33,6 +36,7 @@ interface Change {
 
 const pageRows = 1000;
 const cratePage = 4;
+const holesMax = 1000;
 /** So many changes are taken over in the last turn. */
 const fewChanges = 1000;
 
@@ -87,6 +91,8 @@ export class CollectionReading {
     }
     for (const _ of this.#takeChanges());
     const collection = this.#collection;
+    // What other owners were asked meanwhile, they were asked without knowing of the holes.
+    if (collection.holes.length > 0) this.#ports.damaged();
     const isWhole = this.#headRow === undefined || collection.followRow(this.#headRow);
     return isWhole && !this.#isVoid ? collection : undefined;
   }
@@ -164,13 +170,19 @@ export class CollectionReading {
         if (rows.length === 0) break;
         page = cursor.next(count);
         const sound = rows.filter(({ key, value }) => this.#store.sound(key, value));
-        if (sound.length < rows.length) this.#ports.damaged();
+        if (sound.length < rows.length) this.#passOver(rows.filter((row) => !sound.includes(row)));
         await take(sound);
       }
     } finally {
       await page.then(nothing, nothing);
       await cursor.close();
     }
+  }
+
+  #passOver(corrupt: readonly Put[]): void {
+    const places = corrupt.map(({ key }) => placeBehind(this.#head, own(key)));
+    this.#collection.holes = [...this.#collection.holes, ...places].slice(0, holesMax);
+    this.#ports.damaged();
   }
 }
 

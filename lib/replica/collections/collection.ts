@@ -36,6 +36,8 @@ export class Collection {
   latest: Place | undefined;
   /** Something has changed it in a way that cannot be followed: it has to be read again. */
   isDoubtful = false;
+  /** Corrupt rows that were passed over when it was read: the first of them. */
+  holes: readonly Place[] = noPlaces;
   /** What this node has removed or written anew, as far as that allows to drop what is gone. */
   watermark: Watermark = noWatermark;
   /** The flush that was in force when they were read. */
@@ -284,4 +286,5 @@ export const orders: ReadonlyMap<number, Order> = new Map([
   [elementKinds.stream, 'name'],
 ]);
 
+const noPlaces: readonly Place[] = [];
 const winnerView = newWinnerView();

@@ -56,6 +56,11 @@ export class Collections {
     return this.#held.get(id)?.collection.size ?? 0;
   }
 
+  /** See `Collection`; none if it is not in memory. */
+  holesOf({ id }: Place): readonly Place[] {
+    return this.#held.get(id)?.collection.holes ?? [];
+  }
+
   isBeingRead({ id }: Place): boolean {
     return this.#readings.has(id);
   }

@@ -372,6 +372,11 @@ export class Rows implements RowSink<Pending> {
     }
   }
 
+  /** The row is corrupt on the disk, which a sound one in the cache would hide from its repair. */
+  uncache({ memoryHash, storageKey }: Place): void {
+    this.#cache.remove(memoryHash, storageKey);
+  }
+
   /** Empties the cache, because the storage may have changed. */
   forget(): void {
     this.#cache = new RecordCache(this.#cacheBytes);

@@ -1,0 +1,123 @@
+/** Rows that go bad on the disk of a node that runs, after its check at the start. */
+import { expect } from 'chai';
+import { SimRing } from './sim-ring.ts';
+
+const key = 'victim';
+const fields = Array.from({ length: 1500 }, (_, at) => `f${at} ${at}`).join(' ');
+const small = `HSET ${key} a 1 b 2`;
+const crated = [`HSET source ${fields}`, `RENAME source ${key}`];
+
+async function runAll(ring: SimRing, node: number, lines: readonly string[]): Promise<unknown[]> {
+  const replies: unknown[] = [];
+  for (const line of lines) replies.push(await ring.run(node, ...line.split(' ')));
+  return replies;
+}
+
+/** The first owner has the key on its disk and not in memory. `rows`: of the key, its own first. */
+async function stored(nodes: number, setup: readonly string[], seed = 1) {
+  const ring = await new SimRing(seed, { nodes }).found();
+  await runAll(ring, 0, setup);
+  await ring.time.advance(300);
+  const explained = JSON.stringify(await ring.run(0, 'DYN.EXPLAIN', key));
+  const owner = Number(/n(\d)/.exec(explained)?.[1]) - 1;
+  await ring.time.run(ring.stop(owner));
+  await ring.startAll();
+  await ring.time.advance(5000);
+  const { disk } = ring.at(owner);
+  const rows = [...disk.rows.keys()].filter((name) => name[0] === 'd' && name.includes(key)).sort();
+  const flip = (name: string | undefined): void => {
+    expect(disk.flipBit((bytes) => bytes.toString('latin1') === name)).to.not.equal(undefined);
+  };
+  return { ring, owner, rows, flip };
+}
+
+describe('a ring in which a row goes bad at the first owner', () => {
+  const cases = [
+    { setup: [small], lines: [`HGETALL ${key}`] },
+    { setup: [small], lines: [`HGET ${key} a`, `HINCRBY ${key} b 1`] },
+    { setup: [small], lines: [`HDEL ${key} b`, `HLEN ${key}`] },
+    { setup: [small], lines: [`DEL ${key}`, `HSET ${key} c 3`] },
+    { setup: [small], lines: [`SET ${key} text`, `DEL ${key}`] },
+    { setup: [`RPUSH ${key} a b`], lines: [`LPOP ${key}`] },
+    { setup: crated, lines: [`HLEN ${key}`, `HLEN ${key}`] },
+  ];
+
+  for (const { setup, lines } of cases) {
+    it(`answers as without it, and loses nothing: ${lines.join(', ')}`, async () => {
+      const story = async (row: number | undefined, seed: number) => {
+        const { ring, owner, rows, flip } = await stored(3, setup, seed);
+        if (row !== undefined) flip(rows[row]);
+        const replies = await runAll(ring, owner, lines);
+        await ring.time.advance(3000);
+        ring.crash(owner, 'process');
+        await ring.time.advance(2000);
+        const left = await runAll(ring, (owner + 1) % 3, [`HLEN ${key}`, `LRANGE ${key} 0 -1`]);
+        return { replies, left, rowCount: rows.length };
+      };
+      const expected = await story(undefined, 1);
+      for (let row = 0; row < expected.rowCount; row += 1) {
+        expect(await story(row, row + 1), `row ${row}`).to.deep.equal(expected);
+      }
+    });
+  }
+
+  it('gets back a field whose name has changed on the disk', async () => {
+    const { ring, owner, rows } = await stored(3, [small]);
+    const { disk } = ring.at(owner);
+    const name = rows.at(-1) ?? '';
+    disk.revert(Buffer.from(`${name.slice(0, -1)}c`, 'latin1'), disk.rows.get(name));
+    disk.revert(Buffer.from(name, 'latin1'), undefined);
+    const replies = await runAll(ring, owner, [`HDEL ${key} a`, `HVALS ${key}`]);
+    expect(replies).to.deep.equal([1, ['2']]);
+  });
+
+  it('repairs it although a sound copy is in memory', async () => {
+    const { ring, owner, rows, flip } = await stored(3, [small, `SET {${key}} text`]);
+    const field = rows.find((name) => name.includes(`\x06${key}`) && name.endsWith('b')) ?? '';
+    await ring.run(owner, 'HSET', key, 'b', 3);
+    await ring.time.advance(5000);
+    flip(field);
+    // One row that is found corrupt has all others checked.
+    flip(rows.find((name) => name.includes(`{${key}}`)));
+    expect(await ring.run(owner, 'GET', `{${key}}`)).to.equal('text');
+    const isRepaired = async (): Promise<boolean> =>
+      Number((await ring.info(owner)).get('read_repairs')) >= 2;
+    await ring.until(isRepaired, 120_000, 'both rows are replaced');
+    await ring.time.run(ring.stop(owner));
+    await ring.startAll();
+    await ring.time.advance(5000);
+    expect((await ring.info(owner)).get('corrupt_records')).to.equal('0');
+  });
+});
+
+describe('a node that is alone with a corrupt row', () => {
+  for (const cure of [[`DEL ${key}`], [`SET ${key} text`, `DEL ${key}`]]) {
+    it(`shows nothing of the collection again after ${cure.join(', ')}`, async () => {
+      for (const row of [0, 1, 2]) {
+        const { ring, rows, flip } = await stored(1, [small]);
+        flip(rows[row]);
+        await runAll(ring, 0, cure);
+        const lines = [`HLEN ${key}`, `HSET ${key} a 5`, `HSET ${key} b 6`, `HVALS ${key}`];
+        expect(await runAll(ring, 0, lines), `row ${row}`).to.deep.equal([0, 1, 1, ['5', '6']]);
+      }
+    });
+  }
+
+  it('takes the key from a dump with DYN.LOAD REPLACE', async () => {
+    for (const row of [0, 1, 2]) {
+      const { ring, rows, flip } = await stored(1, [small, 'SAVE', `HINCRBY ${key} a 1`]);
+      flip(rows[row]);
+      const replies = await runAll(ring, 0, ['DYN.LOAD REPLACE', `HVALS ${key}`]);
+      expect(replies, `row ${row}`).to.deep.equal([1, ['1', '2']]);
+    }
+  });
+
+  it('keeps the last dump from before, however often it saves', async () => {
+    const { ring, rows, flip } = await stored(1, [small, 'SAVE']);
+    flip(rows[1]);
+    expect(await runAll(ring, 0, ['SAVE', 'SAVE'])).to.deep.equal(['+OK', '+OK']);
+    const lines = ['CONFIG SET dbfilename dump.rdb.before-damage', 'DYN.LOAD REPLACE'];
+    await runAll(ring, 0, lines);
+    expect(await ring.run(0, 'HVALS', key)).to.deep.equal(['1', '2']);
+  });
+});
