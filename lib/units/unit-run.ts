@@ -58,6 +58,7 @@ export class UnitRun<T> {
   readonly #body: (unit: Unit) => T;
   #places: readonly Place[];
   readonly #steps = new Steps();
+  #hasLoaded = false;
 
   constructor(ground: UnitGround, places: readonly Place[], body: (unit: Unit) => T) {
     this.#ground = ground;
@@ -145,12 +146,16 @@ export class UnitRun<T> {
     return isReader ? done.then(answer, () => this.start()) : done.then(answer);
   }
 
-  #load({ view: { missing }, soundAt, soundRequest }: RunningUnit): Later<void> {
+  #load({ view: { missing, drafts }, soundAt, soundRequest }: RunningUnit): Later<void> {
     if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));
+    // A load may push out keys that were there: from the second on, those are loaded with it.
+    const wanted = this.#hasLoaded ? [...missing, ...drafts.map(({ place }) => place)] : missing;
+    this.#hasLoaded = true;
     // All but the first are guesses.
-    for (const [index, place] of missing.entries()) {
-      if (index === 0 || this.#ground.mayLoad?.(place) !== false) places.set(place.id, place);
+    for (const place of wanted) {
+      const isSure = place === missing[0];
+      if (isSure || this.#ground.mayLoad?.(place) !== false) places.set(place.id, place);
     }
     this.#places = [...places.values()];
     if (places.size > keysMax) {

@@ -202,3 +202,37 @@ describe('a script that names another key in each run', () => {
     expect(await ring.run(0, 'KEYS', '*')).to.deep.equal(['lock']);
   });
 });
+
+describe('a script that comes upon many keys on the disk', () => {
+  /** How many runs it takes to count the fields of so many hashes, doing `work` between them. */
+  async function runsFor(ring: SimRing, count: number, work = ''): Promise<number> {
+    for (const node of ring.present) await ring.run(node, 'CONFIG', 'RESETSTAT');
+    const loop = `for i = 0, ${count - 1} do sum = sum + redis.call('hlen', 'h' .. i) ${work} end`;
+    expect(await ring.run(0, 'EVAL', `local sum = 0 ${loop} return sum`, 0)).to.equal(count);
+    let looks = 0;
+    for (const node of ring.present) {
+      const stats = await ring.info(node, 'stats');
+      looks += Number(stats.get('keyspace_hits')) + Number(stats.get('keyspace_misses'));
+    }
+    return looks / count;
+  }
+
+  for (const nodes of [1, 3]) {
+    it(`runs a few times, however much it works between them, on ${nodes} nodes`, async () => {
+      const ring = await new SimRing(6, { nodes }).found();
+      for (const at of numbers(200)) await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
+      await restart(ring);
+      expect(await runsFor(ring, 200, 'for j = 1, 10000 do end')).to.be.within(1, 5);
+    });
+  }
+
+  it('runs a few times, by however few they exceed the cache', async () => {
+    const ring = await new SimRing(7, { nodes: 1 }).found();
+    let most = 0;
+    for (const at of numbers(500)) {
+      await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
+      if (at % 10 === 9) most = Math.max(most, await runsFor(ring, at + 1));
+    }
+    expect(most).to.be.within(2, 5);
+  });
+});

@@ -94,6 +94,9 @@ class Run implements ScriptRun {
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
   #lookAtMs: number;
+  /** How far it has come before it was void. */
+  #soundMs = 0;
+  #checkpointsLeft = 0;
   #memory: MemoryWatch | undefined;
 
   constructor(
@@ -141,8 +144,10 @@ class Run implements ScriptRun {
     const unit = unitOf(this.#call);
     unit.goesOn(Number.POSITIVE_INFINITY);
     this.#lookAtMs = session.turnAtMs + lookEveryMs;
+    const tookMs = session.turnAtMs - this.#startedAtMs;
+    if (!unit.isVoid) this.#soundMs = tookMs;
     // A void run only learns which keys it needs, and must not take the whole time as well.
-    if (unit.isVoid && session.turnAtMs > this.#startedAtMs + timeInRingMaxMs) throw notHere;
+    else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
     this.#endAfter(thresholdMs(ports));
   }
 
@@ -173,7 +178,10 @@ class Run implements ScriptRun {
 
   checkpoint(): void {
     const { unit, ports } = this.#call;
-    if (unit?.isVoid === true) throw notHere;
+    // A void run may never end on its guesses. It goes on for as long as it has run before, so
+    // that a script with many keys learns of twice as many each time.
+    this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
+    if (this.#checkpointsLeft < 0) throw notHere;
     unit?.goesOn();
     this.#memory ??= new MemoryWatch(() => ports.process().usedMemoryBytes);
     if (this.#memory.isTooMuch()) {
