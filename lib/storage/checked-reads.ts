@@ -31,6 +31,8 @@ export class CheckedReads {
   readonly #ports: CheckedReadsPorts;
   /** While the map is being reopened: settles when it can be read again. */
   #reopening: Deferred<void> | undefined;
+  /** A read has waited for it in vain: others do not, so that other owners are asked in time. */
+  #isOverdue = false;
   /** The key that the log has named last. */
   #lastNamed = emptyBytes;
 
@@ -49,6 +51,7 @@ export class CheckedReads {
   goOn(): void {
     const reopening = this.#reopening;
     this.#reopening = undefined;
+    this.#isOverdue = false;
     reopening?.settle();
   }
 
@@ -117,7 +120,10 @@ export class CheckedReads {
     if (this.#ports.isReopened() && this.#reopening === undefined) return this.get(key);
     this.#reopening ??= new Deferred();
     const reopened = new Deferred<void>();
-    const timer = this.#system.timers.after(readWaitMs, () => reopened.fail(beingReopened()));
+    const timer = this.#system.timers.after(this.#isOverdue ? 0 : readWaitMs, () => {
+      this.#isOverdue = true;
+      reopened.fail(beingReopened());
+    });
     const settle = (): void => {
       timer.cancel();
       reopened.settle();
