@@ -211,8 +211,8 @@ export interface Ports {
   /** `# Persistence`-like facts of the storage and the `dynamo` section. */
   persistence(): InfoFields;
   dynamo(): InfoFields;
-  /** Found since the start. */
-  corruptRecords(): number;
+  /** Found corrupt or lost since the start. */
+  damagedRecords(): number;
   /** Keys removed because their time had come, since start. */
   expiredKeys(): number;
   /** Resets what CONFIG RESETSTAT resets below the commands. */

@@ -88,7 +88,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
     delegate: (peer, body) => delegation.send(peer, body),
     persistence: () => persistenceFields(anatomy, saves),
     dynamo: () => dynamoFields(anatomy, ports.process().eventLoopDelayP99Ms),
-    corruptRecords: () => anatomy.store.corruptRecords,
+    damagedRecords: () => anatomy.store.corruptRecords + anatomy.store.lostRecords,
     expiredKeys: () => sweeper.expiredKeys,
     resetStatistics: () => {
       counts.reset();

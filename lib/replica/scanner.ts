@@ -19,7 +19,6 @@ import {
   positionStep,
   slotAt,
 } from '../storage/keys.ts';
-import { isSound } from '../storage/row.ts';
 import type { Put } from '../storage/storage.ts';
 import type { Store } from '../storage/store.ts';
 import type { Rank } from './plain-reader.ts';
@@ -210,7 +209,7 @@ export class Scanner {
   #parsed(db: number, key: Buffer, row: Buffer): DataKey | undefined {
     const parsed = parseDataKey(key);
     if (parsed.db !== db || parsed.element.length > 0) return undefined;
-    if (!isSound(key, row, this.#system.hashes.crc32)) throw new StoreError('corrupt');
+    if (!this.#store.sound(key, row)) throw new StoreError('corrupt');
     return parsed;
   }
 }

@@ -1,5 +1,7 @@
 /** Rows that go bad on the disk of a node that runs, after its check at the start. */
 import { expect } from 'chai';
+import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const key = 'victim';
@@ -13,6 +15,10 @@ async function runAll(ring: SimRing, node: number, lines: readonly string[]): Pr
   return replies;
 }
 
+function rowsIn(rows: ReadonlyMap<string, Buffer>): string[] {
+  return [...rows.keys()].filter((name) => name[0] === 'd' && name.includes(key)).sort();
+}
+
 /** The first owner has the key on its disk and not in memory. `rows`: of the key, its own first. */
 async function stored(nodes: number, setup: readonly string[], seed = 1) {
   const ring = await new SimRing(seed, { nodes }).found();
@@ -24,7 +30,7 @@ async function stored(nodes: number, setup: readonly string[], seed = 1) {
   await ring.startAll();
   await ring.time.advance(5000);
   const { disk } = ring.at(owner);
-  const rows = [...disk.rows.keys()].filter((name) => name[0] === 'd' && name.includes(key)).sort();
+  const rows = rowsIn(disk.rows);
   const flip = (name: string | undefined): void => {
     expect(disk.flipBit((bytes) => bytes.toString('latin1') === name)).to.not.equal(undefined);
   };
@@ -90,6 +96,87 @@ describe('a ring in which a row goes bad at the first owner', () => {
   });
 });
 
+describe('a ring in which one owner has missed a write, and the row goes bad at another', () => {
+  const copying = [peerKinds.replicate, peerKinds.replicateAll];
+
+  /** `missed`, `bad`, `down`: places among the owners. The last row of the key goes bad. */
+  async function answers(
+    setup: readonly [before: string, ...missed: string[]],
+    { missed, bad, down }: { missed: number; bad: number; down?: number },
+    lines: readonly string[],
+  ): Promise<unknown[]> {
+    const ring = await new SimRing(1, { nodes: 3 }).found();
+    const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
+    const owner = (place: number): number => Number(names[place]?.slice(1)) - 1;
+    const stop = async (place: number): Promise<void> => {
+      await ring.time.run(ring.stop(owner(place)));
+      await ring.time.advance(1500);
+    };
+    await runAll(ring, 0, setup.slice(0, 1));
+    await stop(missed);
+    await runAll(ring, owner(bad), setup.slice(1));
+    for (const kind of [...Object.values(syncKinds), ...copying]) ring.withheld.add(kind);
+    for (const place of [0, 1, 2]) if (place !== missed) await stop(place);
+    await ring.startAll();
+    await ring.time.advance(15_000);
+    if (down !== undefined) await stop(down);
+    const { disk } = ring.at(owner(bad));
+    const last = rowsIn(disk.rows).at(-1);
+    disk.flipBit((bytes) => bytes.toString('latin1') === last);
+    for (const kind of copying) ring.withheld.delete(kind);
+    return runAll(ring, owner(0), lines);
+  }
+
+  it('takes no answer for whole that lacks the row', async () => {
+    const replies = await answers(['PING', ...crated], { missed: 0, bad: 2 }, [`HLEN ${key}`]);
+    expect(replies).to.deep.equal([1500]);
+  });
+
+  it('does not repair it from the one that has missed it', async () => {
+    const setup = [small, `HSET ${key} b 5`] as const;
+    const increment = [`HINCRBY ${key} b 1`];
+    expect(await answers(setup, { missed: 1, bad: 0 }, increment)).to.deep.equal([6]);
+    const [reply] = await answers(setup, { missed: 1, bad: 0, down: 2 }, increment);
+    expect(reply).to.match(/^-UNAVAILABLE/);
+  });
+
+  it('refuses while the only sound copy is away', async () => {
+    const where = { missed: 1, bad: 0, down: 2 };
+    const [reply] = await answers(['PING', ...crated], where, [`HLEN ${key}`]);
+    expect(reply).to.match(/^-UNAVAILABLE/);
+  });
+});
+
+describe('a damaged node', () => {
+  it('has a key repaired that only a scan has come upon', async () => {
+    const { ring, owner, rows, flip } = await stored(3, [`SET ${key} text`]);
+    flip(rows[0]);
+    await ring.run(owner, 'KEYS', '*');
+    const isRepaired = async (): Promise<boolean> =>
+      (await ring.info(owner)).get('read_repairs') === '1';
+    await ring.until(isRepaired, 120_000, 'the row is replaced');
+  });
+
+  it('says so when a block of a collection cannot be read', async () => {
+    const { ring, owner, rows } = await stored(3, [small]);
+    ring.at(owner).disk.unreadable = (bytes) => bytes.toString('latin1') === rows[1];
+    expect(await ring.run(owner, 'HLEN', key)).to.match(/^-UNAVAILABLE/);
+    await ring.time.advance(5000);
+    expect((await ring.info(owner)).get('storage_state')).to.equal('degraded');
+  });
+
+  it('holds up no other one while it cannot open its storage again', async () => {
+    const counters = [...'abcdef'];
+    const setup = [key, ...counters].map((name) => `SET ${name} 1`);
+    const { ring, owner, rows, flip } = await stored(3, setup);
+    Object.assign(ring.at(owner).disk, { failBatches: 1, failOpens: Number.POSITIVE_INFINITY });
+    flip(rows[0]);
+    await ring.run(owner, 'GET', key);
+    await ring.time.advance(20_000);
+    for (const name of counters) expect(await ring.run((owner + 1) % 3, 'INCR', name)).to.equal(2);
+  });
+});
+
 describe('a node that is alone with a corrupt row', () => {
   for (const cure of [[`DEL ${key}`], [`SET ${key} text`, `DEL ${key}`]]) {
     it(`shows nothing of the collection again after ${cure.join(', ')}`, async () => {
@@ -113,11 +200,12 @@ describe('a node that is alone with a corrupt row', () => {
   });
 
   it('keeps the last dump from before, however often it saves', async () => {
-    const { ring, rows, flip } = await stored(1, [small, 'SAVE']);
-    flip(rows[1]);
-    expect(await runAll(ring, 0, ['SAVE', 'SAVE'])).to.deep.equal(['+OK', '+OK']);
-    const lines = ['CONFIG SET dbfilename dump.rdb.before-damage', 'DYN.LOAD REPLACE'];
-    await runAll(ring, 0, lines);
-    expect(await ring.run(0, 'HVALS', key)).to.deep.equal(['1', '2']);
+    for (const row of [0, 1]) {
+      const { ring, rows, flip } = await stored(1, [small, 'SAVE']);
+      flip(rows[row]);
+      expect(await runAll(ring, 0, ['SAVE', 'SAVE'])).to.deep.equal(['+OK', '+OK']);
+      await runAll(ring, 0, ['CONFIG SET dbfilename dump.rdb.before-damage', 'DYN.LOAD REPLACE']);
+      expect(await ring.run(0, 'HVALS', key), `row ${row}`).to.deep.equal(['1', '2']);
+    }
   });
 });

@@ -293,7 +293,7 @@ export class Frame {
       persistence: () => [['loading', 0]],
       dynamo: () => [['node_id', selfId]],
       timeUs: () => 1000 * this.time.wallMs(),
-      corruptRecords: () => 0,
+      damagedRecords: () => 0,
       expiredKeys: () => 5,
       resetStatistics: () => {
         this.resets += 1;

@@ -65,12 +65,14 @@ function write(call: Call): Promise<void> {
 
 /** A node that is alone saves what it can read: the rest may be in the last file alone. */
 async function keepLastWhole({ ports }: Call, name: string): Promise<void> {
-  if (ports.severalMembers || ports.corruptRecords() === 0) return;
+  if (ports.severalMembers || ports.damagedRecords() === 0) return;
   const file = `${name}.before-damage`;
   const names = await ports.files.names();
   if (!names.includes(name) || names.includes(file)) return;
   await ports.files.rename(name, file);
-  ports.system.log.warning('records are corrupt: the dump before this one is kept', { file });
+  ports.system.log.warning('records are corrupt or lost: the dump before this one is kept', {
+    file,
+  });
 }
 
 /** The directory has files of the node, and whatever else lies there is not to be lost either. */

@@ -17,7 +17,7 @@ import { recordIn } from '../../records/stored-record.ts';
 import { largeMin } from '../../replica/collections/found-keys.ts';
 import { pause } from '../../runtime/ports.ts';
 import { timeoutFor } from '../common/deadlines.ts';
-import type { AskingParts, Parts } from '../common/parts.ts';
+import type { Parts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
 import { ceased } from '../succession/succession.ts';
@@ -27,9 +27,10 @@ import {
   encodeElementsRequest,
   fromTheFirst,
 } from './element-messages.ts';
+import { QuorumRead, type ReadParts, soundCopiesNeeded } from './quorum-read.ts';
 import { unlikeElements } from './unlike-elements.ts';
 
-type ElementParts = AskingParts & Pick<Parts, 'damage' | 'hedge' | 'replica' | 'store' | 'trees'>;
+type ElementParts = ReadParts & Pick<Parts, 'damage' | 'store' | 'trees'>;
 type Elements = ElementsPage['elements'];
 
 /** How often two owners are compared, and after which time, until everything is read. */
@@ -67,10 +68,12 @@ export class ElementReads {
     const { ring, hedge, replica, damage } = this.#parts;
     if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
     const owners = ring.ownersOf(head.slot);
-    const own = owners.includes(ring.self) ? 1 : 0;
+    // A copy with holes is none of a quorum, if there are enough others to make one.
+    const isHoled = damage.isPossible && this.#hasHoles(head) && least < owners.length;
+    const own = owners.includes(ring.self) && !isHoled ? 1 : 0;
     const isLarge = replica.elements.collections.countOf(head) >= largeMin;
     const ready = owners.filter((owner) => !isLarge || ring.acts(owner));
-    const wanted = Math.max(least, Math.min(r, ready.length));
+    const wanted = Math.max(least, Math.min(r, ready.length - (isHoled ? 1 : 0)));
     const isDoubtful = damage.isPossible && owners.length > 1;
     const needed = Math.max(wanted - own, source === ring.self && !isDoubtful ? 0 : 1);
     if (needed <= 0) return true;
@@ -267,9 +270,27 @@ export class ElementReads {
       await replica.drafts.absorb(incoming, nothing, from);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      // One by one they take the place of corrupt rows.
-      await Promise.all(incoming.map(({ place, record }) => replica.absorb(place, record)));
+      // With holes this node is no part of the quorum, and a plain write must see what it can.
+      const hasHoles = this.#hasHoles(head);
+      await Promise.all(
+        incoming.map(({ place, record }) =>
+          hasHoles ? replica.absorb(place, record) : this.#mergeOne(place, record),
+        ),
+      );
     }
+  }
+
+  /** One member may have missed what a corrupt row held, so its repair takes a quorum. */
+  async #mergeOne(place: Place, record: Record): Promise<void> {
+    const { replica } = this.#parts;
+    try {
+      await replica.readRecord(place);
+    } catch (error) {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      const needed = Math.max(1, soundCopiesNeeded(this.#parts, place.db));
+      await replica.absorb(place, await new QuorumRead(this.#parts, place, needed).start());
+    }
+    await replica.absorb(place, record);
   }
 
   /** Whether this very record is committed here, as far as that is in memory. */

@@ -1,5 +1,6 @@
 /** Answers another owner that has to know all elements of a key (element-reads.ts). */
 import { copied } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
 import { isSame } from '../../base/keyed-hash.ts';
 import type { Later } from '../../base/later.ts';
 import type { Stamp } from '../../causal/record.ts';
@@ -118,9 +119,10 @@ export class ElementService {
       for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
         const rows = await cursor.next(pageRows);
         if (rows.length === 0) return { hasMore: false, elements };
-        // A damaged row is mended by comparing copies.
-        const sound = rows.filter(({ key, value }) => store.sound(key, value));
-        for (const row of this.#withoutDead(head, sound)) {
+        // Without a damaged row this is no answer for a quorum: another owner is asked.
+        if (!rows.every(({ key, value }) => store.sound(key, value)))
+          throw new StoreError('corrupt');
+        for (const row of this.#withoutDead(head, rows)) {
           elements.push(this.#asSent(head, row));
           bytes += bytesOf(row);
         }

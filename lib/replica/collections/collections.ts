@@ -4,6 +4,7 @@
  * room (held-collections.ts).
  */
 import { own } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
@@ -221,6 +222,9 @@ export class Collections {
       },
       (error: unknown) => {
         this.#readings.delete(id);
+        // A block that cannot be read names no row: only the check of all of them counts it.
+        const isCorrupt = error instanceof StoreError && error.code === 'corrupt';
+        if (isCorrupt && this.#store.state === 'ok') this.#store.recount();
         reading.done.fail(error);
       },
     );
