@@ -8,7 +8,7 @@ describeWith('redis-benchmark', 'redis-benchmark', () => {
     'PING_INLINE PING_MBULK SET GET INCR LPUSH RPUSH LPOP RPOP SADD HSET SPOP ZADD ZPOPMIN LPUSH ' +
     'LRANGE_100 LRANGE_300 LRANGE_500 LRANGE_600 MSET';
 
-  for (const options of [[], ['-3'], ['-r', '1000', '-d', '100'], ['--threads', '2']]) {
+  for (const options of [[], ['-3', '-r', '1000', '-d', '100', '--threads', '2']]) {
     it(`runs all its tests ${options.join(' ')} without an error or a warning`, async () => {
       const { code, stdout, stderr } = await run('redis-benchmark', [
         ...['-p', String(server().port), '-n', '1000', '-c', '20', '-P', '16'],
