@@ -119,9 +119,9 @@ export class ElementService {
       for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
         const rows = await cursor.next(pageRows);
         if (rows.length === 0) return { hasMore: false, elements };
-        // Without a damaged row this is no answer for a quorum: another owner is asked.
-        if (!rows.every(({ key, value }) => store.sound(key, value)))
-          throw new StoreError('corrupt');
+        // An answer that leaves out a corrupt row would pass for whole: another owner is asked.
+        const areSound = rows.every(({ key, value }) => store.sound(key, value));
+        if (!areSound) throw new StoreError('corrupt');
         for (const row of this.#withoutDead(head, rows)) {
           elements.push(this.#asSent(head, row));
           bytes += bytesOf(row);
