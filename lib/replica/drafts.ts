@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { borrowedBytesMax, emptyBytes, mapKey } from '../base/bytes.ts';
-import { after, Deferred, type Later, nothing } from '../base/later.ts';
+import { after, allOf, Deferred, type Later, nothing } from '../base/later.ts';
 import { flatOf, foundOf } from '../base/lists.ts';
 import type { Record, Stamp } from '../causal/record.ts';
 import { holdsCollection, withoutFlushed } from '../causal/visible.ts';
@@ -262,6 +262,7 @@ export class Drafts {
     );
     const open = foundOf(places, (place) => this.#rows.pendingOf(place));
     if (open.length === 0) return undefined;
-    return Promise.all(open.map((pending) => pending.answer(undefined))).then(nothing);
+    // In the turn of that commit, so that what the reader tells comes before later writes.
+    return allOf(open, (pending) => pending.answer(undefined));
   }
 }

@@ -14,4 +14,11 @@ describeWith('redis-server', 'Changes of lists', () => {
     const theirs = await keyEventsOf(redis().port, listChanges);
     expect(await keyEventsOf(server().port, listChanges)).to.deep.equal(theirs);
   });
+
+  it('keep their order in a pipeline where one of them removes nothing', async () => {
+    const round = 'DEL a b\nRPUSH a 1 2 3 4\nLTRIM a 1 -1\nLTRIM a 0 -1\nLMOVE a b LEFT RIGHT\n';
+    const dialogue = `${round.repeat(20)}DEL a b`;
+    const theirs = await keyEventsOf(redis().port, dialogue, 'El');
+    expect(await keyEventsOf(server().port, dialogue, 'El')).to.deep.equal(theirs);
+  });
 });
