@@ -30,9 +30,10 @@ export class RingChanges {
   /** Whether a change is under way that can end, because no member that it needs is dead. */
   get isBusy(): boolean {
     const { topology, gossiped } = this.#ports;
+    if (!topology.isChanging) return false;
     const needed = topology.layouts.flatMap(({ members }) => members);
     const isDead = (id: PeerId): boolean => !topology.isRemoved(id) && gossiped(id) === 'down';
-    return topology.isChanging && !needed.some(isDead);
+    return !needed.some(isDead);
   }
 
   /**

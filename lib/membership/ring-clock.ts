@@ -166,7 +166,7 @@ export class RingClock implements Clock {
   }
 
   #of(members: readonly number[]): readonly Reading[] {
-    return members.flatMap((member) => this.#readings.get(member) ?? []);
+    return members.map((member) => this.#readings.get(member)).filter((one) => one !== undefined);
   }
 
   #turnTo(aheadMs: number): void {

@@ -131,7 +131,10 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
   late.pings = new Pings(needed.replica, needed.ringClock, {
     bootNonce: store.bootNonce,
     databases: topology.identity.databases,
-    trackers: () => ({ ...topology.trackers, oldest: retirement.oldest }),
+    trackers: () => {
+      const { adopted, complete, reading } = topology.trackers;
+      return { adopted, complete, reading, oldest: retirement.oldest };
+    },
     disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
     heard: (member, said) => membership.heard(ring.idOf(member), said),
     term: () => succession.term,

@@ -108,13 +108,15 @@ export class Pings {
   hear(member: number, body: Buffer, sentAfterMs: number): void {
     const reader = new ByteReader('a ping', body);
     if (reader.byte() !== version) throw reader.error('has a version that this node does not know');
-    const [nonce, wallMs] = [reader.u48(), reader.u48()];
-    const [adopted, complete] = [reader.varint(), reader.varint()];
+    const nonce = reader.u48();
+    const wallMs = reader.u48();
+    const adopted = reader.varint();
+    const complete = reader.varint();
     const trackers = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
     const flushStamps: Stamp[] = [];
     for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
-    const said = readAbilities(reader);
+    const { abilities, term } = readAbilities(reader);
     // Members that know no ring time go by their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
     const nearest = reader.isAtEnd ? 0 : reader.varint();
@@ -124,12 +126,10 @@ export class Pings {
     // Older nodes do not say it, and count as emptied while they fill themselves anew.
     const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
     this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
-    for (const [db, stamp] of flushStamps.slice(0, this.#options.databases).entries()) {
-      this.#replica.hearFlush(db, stamp);
-    }
-    const isServing = coordinatesIn(said.term);
-    this.#clock.hear(member, { wallMs, ringMs, isServing }, sentAfterMs);
-    this.#options.announced(member, { nonce, ...said, nearestMs, common, isDamaged });
+    const databases = Math.min(flushStamps.length, this.#options.databases);
+    for (let db = 0; db < databases; db += 1) this.#replica.hearFlush(db, flushStamps[db] as Stamp);
+    this.#clock.hear(member, { wallMs, ringMs, isServing: coordinatesIn(term) }, sentAfterMs);
+    this.#options.announced(member, { nonce, abilities, term, nearestMs, common, isDamaged });
   }
 }
 
