@@ -14,8 +14,9 @@ import { type Deferred, nothing } from '../base/later.ts';
 import type { MemberFacts } from '../gossip/member-facts.ts';
 import { firstLayout } from '../ring/claim.ts';
 import { pause, type System, type Timer } from '../runtime/ports.ts';
+import type { OpenReport } from '../storage/first-open.ts';
 import type { SmallFiles } from '../storage/storage.ts';
-import type { OpenReport, Store } from '../storage/store.ts';
+import type { Store } from '../storage/store.ts';
 import {
   type PeerAddress,
   PeerError,

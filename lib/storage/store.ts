@@ -22,17 +22,10 @@ import type { System } from '../runtime/ports.ts';
 import type { Census } from './background-scan.ts';
 import type { Change, Sums, TallyChange } from './batch-row.ts';
 import { CheckedReads } from './checked-reads.ts';
-import {
-  aloneName,
-  type CleanStop,
-  readRemains,
-  removeMarker,
-  unreadName,
-  Watermark,
-  writeMarker,
-} from './clean-stop.ts';
+import { unreadName, Watermark, writeMarker } from './clean-stop.ts';
 import { Compactor } from './compactor.ts';
 import { Fence } from './fence.ts';
+import { type FirstOpen, type OpenReport, openFirst } from './first-open.ts';
 import { type Appendfsync, GroupCommit } from './group-commit.ts';
 import { checkBatchRows, type OpenCheck } from './open-check.ts';
 import { openFailure } from './open-failure.ts';
@@ -58,18 +51,6 @@ export interface StoreOptions {
   /** Called in the turn in which a batch failed, before its writers are told. */
   onFence(): void;
   onReopened?(): void;
-}
-
-export interface OpenReport {
-  readonly created: boolean;
-  readonly lastBatch: number;
-  /** No stamp above this was ever given out. */
-  readonly ceiling: Stamp;
-  /** How many acknowledged batches are missing; `verified` tells about single records. */
-  readonly lost: number;
-  readonly problems: readonly string[];
-  /** Set if the last process stopped cleanly and the map is as it left it. */
-  readonly marker: CleanStop | undefined;
 }
 
 export type StoreState = 'ok' | 'checking' | 'degraded' | 'fenced';
@@ -210,23 +191,20 @@ export class Store {
    */
   async open(): Promise<OpenReport> {
     try {
-      return await this.#openAndCheck();
+      const opened = await openFirst(this.#storage, this.#system, {
+        salvages: this.#options.salvages === true,
+        open: (purpose) => this.#openStorage(purpose),
+        makeRoom: () => this.#fence.removeBallast(),
+      });
+      await this.#begin(opened);
+      return opened.report;
     } catch (error) {
       throw openFailure(error);
     }
   }
 
-  async #openAndCheck(): Promise<OpenReport> {
-    const { created, dropped, tornOff, full } = await this.#openFirst();
+  async #begin({ check, damaged, full }: FirstOpen): Promise<void> {
     try {
-      const { crc32 } = this.#system.hashes;
-      const { files } = this.#storage;
-      const left = await readRemains(files, crc32);
-      const check = await checkBatchRows(this.#storage, left.acknowledged, crc32, tornOff);
-      const cut = this.#options.salvages === true ? undefined : cutOf(left.marker, check);
-      if (cut !== undefined && (await files.read(aloneName)) !== undefined) throw cut;
-      await removeMarker(files);
-      const damaged = [...dropped, ...left.problems];
       for (const problem of damaged) this.#check.complain(problem);
       this.#check.adopt(check);
       this.#openedBatch = check.lastNumber;
@@ -235,14 +213,6 @@ export class Store {
         await this.#fence.makeFirstBallast();
         this.#beginWork(check);
       }
-      return {
-        created,
-        lastBatch: check.row.number,
-        ceiling: check.row.ceiling,
-        lost: check.missing,
-        problems: [...damaged, ...check.problems],
-        marker: trusted(left.marker, check),
-      };
     } catch (error) {
       await this.#storage.close();
       throw error;
@@ -373,18 +343,6 @@ export class Store {
     return this.#storage.open((error) => this.#commit.fail(error), purpose);
   }
 
-  /** `full`: why the map can only be read. */
-  async #openFirst(): Promise<OpenNotes & { readonly full?: StoreError }> {
-    try {
-      return await this.#openStorage('writes');
-    } catch (error) {
-      if (!(error instanceof StoreError) || error.code !== 'full') throw error;
-      this.#system.log.warning('the disk is full: the storage is opened for reads only');
-      await this.#fence.removeBallast();
-      return { ...(await this.#openStorage('reads')), full: error };
-    }
-  }
-
   #beginFull(check: OpenCheck, error: StoreError): void {
     this.#phase = 'fenced';
     this.#commit.resume(check.row);
@@ -439,19 +397,4 @@ export class Store {
     this.#system.log.notice('the storage has been opened again: writes are taken');
     this.#options.onReopened?.();
   }
-}
-
-/**
- * After a power cut the last writes may be missing. After a clean stop the disk had all of them, so
- * these files are not what it has left.
- */
-function cutOf(marker: CleanStop | undefined, { lastNumber }: OpenCheck): StoreError | undefined {
-  if (marker === undefined || lastNumber >= marker.lastBatch) return undefined;
-  const what = `it ends at batch ${lastNumber}, the last stop at ${marker.lastBatch}`;
-  return new StoreError('cannot-open', `level is damaged (${what})`);
-}
-
-function trusted(marker: CleanStop | undefined, check: OpenCheck): CleanStop | undefined {
-  if (marker === undefined) return undefined;
-  return marker.lastBatch === check.lastNumber && check.missing === 0 ? marker : undefined;
 }

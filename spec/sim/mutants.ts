@@ -51,9 +51,9 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     runs: 4000,
     edits: [
-      { file: 'lib/storage/store.ts', find: '      await removeMarker(files);\n', replace: '' },
+      { file: 'lib/storage/first-open.ts', find: '    await removeMarker(files);\n', replace: '' },
       {
-        file: 'lib/storage/store.ts',
+        file: 'lib/storage/first-open.ts',
         find: 'return marker.lastBatch === check.lastNumber && check.missing === 0 ?',
         replace: 'return check.missing === 0 ?',
       },

@@ -1,9 +1,11 @@
 /** A simulated disk and the processes that use it one after the other. */
+
+import type { OpenReport } from '../../lib/storage/first-open.ts';
 import {
   BufferedStorage,
   type BufferedStorageOptions,
 } from '../../lib/storage/log/buffered-storage.ts';
-import { type OpenReport, Store, type StoreOptions } from '../../lib/storage/store.ts';
+import { Store, type StoreOptions } from '../../lib/storage/store.ts';
 import { keyOf, storeOptions, textOf, Writer } from '../contract/store-contract.ts';
 import { SimStorage } from '../sim/sim-storage.ts';
 import { VirtualTime } from '../sim/virtual-time.ts';
