@@ -15,67 +15,24 @@
 import { assert } from '../../base/assert.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
-import { merge, type Record, type Sibling, type VersionVector } from '../../causal/record.ts';
+import { merge, type Record, type Sibling } from '../../causal/record.ts';
 import { encodeRecord, recordBytes } from '../../causal/record-codec.ts';
 import { ticksIn } from '../../causal/stamp-clock.ts';
-import { covered } from '../../causal/version-vector.ts';
-import { holdsCollection, showsSame } from '../../causal/visible.ts';
+import { showsSame } from '../../causal/visible.ts';
 import type { Current } from '../../records/current.ts';
 import type { Place } from '../../records/place.ts';
 import type { Decision } from '../../replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
-import type { Gates } from '../common/gates.ts';
-import type { Parts } from '../common/parts.ts';
-import type { RingWaits, WaitLimit } from '../common/ring-waits.ts';
-import type { Undecided } from '../common/undecided.ts';
+import type { WaitLimit } from '../common/ring-waits.ts';
 import { decideCovering } from '../common/update-core.ts';
-import type { BatchedReads } from '../reads/batched-reads.ts';
 import type { Known } from '../reads/digest-reads.ts';
-import type { ElementReads } from '../reads/element-reads.ts';
-import { QuorumRead, type ReadParts } from '../reads/quorum-read.ts';
 import { ceased } from '../succession/succession.ts';
 import type { Cohort } from '../succession/under-way.ts';
-import { type BundledWrites, recordBytesMax } from './bundled-writes.ts';
-import { type Delivery, Replication, type ReplicationParts } from './replication.ts';
-
-export type WriteParts = ReadParts &
-  ReplicationParts &
-  Pick<Parts, 'damage' | 'decisions' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
-
-/** What all writes of a node share. */
-export interface WriteTools {
-  readonly parts: WriteParts;
-  /** Read-modify-writes that wait for the same key share a read. */
-  readonly reads: BatchedReads;
-  readonly waits: RingWaits;
-  readonly elements: ElementReads;
-  readonly undecided: Undecided;
-  /** Slots that units of work have for themselves: all writes wait. */
-  readonly lent: Gates;
-  readonly bundledWrites: BundledWrites;
-}
-
-export interface WritePlan {
-  /** Durable copies needed. */
-  readonly w: number;
-  /** The length of the value: a long one has more time. */
-  readonly valueBytes: number;
-  /** When its time began, by the monotonic clock; left out: now. */
-  readonly sinceMs?: number | undefined;
-  /** What becomes of the record. Runs at most once for each time that it is written. */
-  readonly decide: (current: Current) => Decision<UpdateResult>;
-  /** Replicas that a read-modify-write reads first; left out: it reads none. */
-  readonly r?: number;
-  /** What its client has seen, if it replaces exactly that. */
-  readonly context?: VersionVector | undefined;
-  /** A plain write: it replaces a damaged record, and covers winners that it has not seen. */
-  readonly isPlain?: boolean;
-  /** W nodes must hold the record even if this write changes nothing. */
-  readonly sendsAlways?: boolean;
-  /** Records of other owners that are known already. */
-  readonly elsewhere?: readonly Record[];
-}
+import { recordBytesMax } from './bundled-writes.ts';
+import { Prerequisites } from './prerequisites.ts';
+import { type Delivery, Replication } from './replication.ts';
+import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
 
 /** What a plain write has done so far, whose value is to be written once more. */
 export interface FirstRound {
@@ -89,13 +46,6 @@ interface Decided {
   /** undefined: nothing was written. */
   readonly delivery: Delivery | undefined;
 }
-
-/** Thrown by a decision on a collection before this node knows all of its elements. */
-const lacksElements = new Error('the elements of a key have to be read first');
-/** Thrown by a decision with a context, where this node may be wrong about a collection. */
-const lacksKey = new Error('the key has to be read first');
-/** Thrown by a decision before that of an earlier write of its key (`undecided.ts`). */
-const comesLater = new Error('an earlier write of the key has to decide first');
 
 export class QuorumWrite implements WaitLimit {
   isOver = false;
@@ -119,12 +69,7 @@ export class QuorumWrite implements WaitLimit {
   readonly #share: number;
   /** Settles once it has decided. */
   readonly #undecided = new Deferred<void>();
-  /** undefined: it is in no line of its key. */
-  #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
-  #knowsKey = false;
-  /** The epoch in which it has asked for the elements: a new one may have found rows corrupt. */
-  #knowsElementsIn: number | undefined;
-  #isMended = false;
+  readonly #prerequisites: Prerequisites;
   /** The answer, if it is an error. */
   #refusal: RedisError | undefined;
 
@@ -139,6 +84,7 @@ export class QuorumWrite implements WaitLimit {
     this.#decision = tools.parts.decisions.begin();
     this.#layout = tools.parts.ring.oldest;
     this.#share = shareOf(tools.parts, place);
+    this.#prerequisites = new Prerequisites(tools, place, plan, this.#undecided);
   }
 
   start(): Deferred<UpdateResult> {
@@ -218,93 +164,17 @@ export class QuorumWrite implements WaitLimit {
   }
 
   async #decideOn(known: Known | undefined): Promise<Decided> {
+    const elsewhere = known === undefined ? (this.#plan.elsewhere ?? []) : [known.record];
+    const decide: WritePlan['decide'] = (current) => {
+      this.#prerequisites.check(current, elsewhere, this.#share === this.#tools.parts.ring.self);
+      return known === undefined ? this.#plan.decide(current) : this.#decideOnKnown(current, known);
+    };
     try {
-      return await this.#decide((current) => this.#decideOnAll(current, known));
+      return await this.#decide(decide);
     } catch (error) {
-      await this.#supply(error, known);
+      await this.#prerequisites.supply(error, elsewhere);
       return this.#decideOn(known);
     }
-  }
-
-  /**
-   * Gets what a decision has lacked, once: what a quorum knows of the key or of its elements, or
-   * a sound record in the place of a damaged one; or waits for its turn.
-   */
-  async #supply(error: unknown, known: Known | undefined): Promise<void> {
-    const { parts } = this.#tools;
-    const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
-    if (error === comesLater) await this.#inLine?.behind;
-    else if (error === lacksKey) await this.#catchUp(r);
-    else if (error === lacksElements) {
-      // Elements count as seen only under a key that shows them.
-      for (const record of this.#elsewhere(known)) await parts.replica.absorb(this.#place, record);
-      const { epoch } = parts.replica.actors;
-      await this.#confirmElements(r);
-      this.#knowsElementsIn = epoch;
-    } else if (error instanceof StoreError && error.code === 'corrupt' && !this.#isMended) {
-      this.#isMended = true;
-      await new QuorumRead(parts, this.#place, r).start();
-    } else throw error;
-  }
-
-  /** As far as others answer: such a write needs no read. */
-  async #catchUp(r: number): Promise<void> {
-    const { parts } = this.#tools;
-    this.#knowsKey = true;
-    try {
-      await parts.replica.absorb(this.#place, await new QuorumRead(parts, this.#place, r).start());
-    } catch (error) {
-      if (!(error instanceof RedisError)) throw error;
-    }
-  }
-
-  /**
-   * A context may cover a collection that this replica has missed, whose elements would outlast it;
-   * and one that has expired here may have got more time.
-   */
-  #lacksKey({ record }: Current): boolean {
-    const { context } = this.#plan;
-    if (context === undefined || this.#knowsKey) return false;
-    return holdsCollection(record) || !context.every((dot) => covered(record.vv, dot));
-  }
-
-  /**
-   * Elements that a write has not seen would outlast it. So where R owners may miss an acknowledged
-   * one, more are asked if they are there. A plain write goes on even if fewer than R answer: else
-   * a fallback would take it, which knows none of the elements.
-   */
-  async #confirmElements(r: number): Promise<void> {
-    const { elements, parts } = this.#tools;
-    const { n, w } = parts.settings().quorum(this.#place.db);
-    for (let count = Math.max(r, n - w + 1); count > 0; count -= 1) {
-      try {
-        await elements.confirm(this.#place, count, parts.ring.self, Math.min(count, r));
-        return;
-      } catch (error) {
-        const areTooFew = error instanceof RedisError && error.message !== ceased;
-        if (!areTooFew || (count <= r && this.#plan.isPlain !== true)) throw error;
-      }
-    }
-  }
-
-  /** A write over a collection takes over all that is known of its elements. */
-  #decideOnAll(current: Current, known: Known | undefined): Decision<UpdateResult> {
-    const isOwner = this.#share === this.#tools.parts.ring.self;
-    const records = [current.record, ...this.#elsewhere(known)];
-    const isBehind = isOwner && this.#lacksKey(current);
-    const knowsElements = this.#knowsElementsIn === this.#tools.parts.replica.actors.epoch;
-    const lacks = isBehind || (isOwner && !knowsElements && records.some(holdsCollection));
-    const { undecided } = this.#tools;
-    if (lacks || undecided.hasLine(this.#place)) {
-      this.#inLine ??= { behind: undecided.joinLine(this.#place, this.#undecided) };
-    }
-    if (lacks) throw isBehind ? lacksKey : lacksElements;
-    if (this.#inLine?.behind?.pending === true) throw comesLater;
-    return known === undefined ? this.#plan.decide(current) : this.#decideOnKnown(current, known);
-  }
-
-  #elsewhere(known: Known | undefined): readonly Record[] {
-    return known === undefined ? (this.#plan.elsewhere ?? []) : [known.record];
   }
 
   /**

@@ -33,14 +33,9 @@ import { readToDecide } from '../reads/deciding-reads.ts';
 import type { DigestReads } from '../reads/digest-reads.ts';
 import type { ElementReads } from '../reads/element-reads.ts';
 import { BundledWrites } from './bundled-writes.ts';
-import {
-  coverUnseen,
-  QuorumWrite,
-  type WriteParts,
-  type WritePlan,
-  type WriteTools,
-} from './quorum-write.ts';
+import { coverUnseen, QuorumWrite } from './quorum-write.ts';
 import { Replication } from './replication.ts';
+import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
 
 export interface Needs {
   readonly w: number;
