@@ -8,12 +8,13 @@
  * left for when these are not as many as the ring counts. While a node is down that count is an
  * estimate, so a call does not look at it if its function is among the known ones.
  */
-import { RedisError } from '../base/errors.ts';
+import { RedisError, StoreError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
 import { type Coordinator, pageKeysMax } from '../coordinator/common/coordinator.ts';
 import { loadLibrary } from '../lua/function-library.ts';
 import type { FunctionLibrary } from '../lua/host.ts';
 import type { Clock } from '../runtime/ports.ts';
+import type { Visible } from '../updates/update.ts';
 
 /** Databases of clients are numbered below it, unless there are 256. */
 export const functionsDb = 255;
@@ -140,7 +141,7 @@ export class FunctionCache {
   ): Promise<Libraries> {
     const found = new Map<string, KnownLibrary>();
     for (const name of names) {
-      const shown = await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
+      const shown = await sourceOf(coordinator, name);
       if (shown === undefined) continue;
       const same = this.#libraries.get(name);
       const isSame = same?.source.equals(shown.bytes) === true;
@@ -165,6 +166,16 @@ export function libraryWith(
     if (isBefore && library.functions.has(name)) found = library;
   }
   return found;
+}
+
+/** A node that is alone passes over a corrupt library, which its log names. */
+async function sourceOf(coordinator: Coordinator, name: string): Promise<Visible | undefined> {
+  try {
+    return await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
+  } catch (error) {
+    if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+    return undefined;
+  }
 }
 
 async function searched(coordinator: Coordinator): Promise<readonly string[]> {
