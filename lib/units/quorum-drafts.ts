@@ -95,8 +95,17 @@ export class QuorumDrafts {
     };
     const doesWithout = looksUp && doesWithoutIn(known, looksUp);
     const decide = () => replica.drafts.together(places, nowMs, decideOn, doesWithout);
-    const decided = await decide();
-    if (decided !== undefined) return decided;
+    try {
+      const decided = await decide();
+      if (decided !== undefined) return decided;
+    } catch (error) {
+      // The row of an element may prove corrupt only now, when it is looked up.
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      const elements = places.filter(({ isElement }) => isElement);
+      const mended = await Promise.all(elements.map((place) => this.#mendIfCorrupt(place)));
+      if (!mended.includes(true)) throw error;
+      return undefined;
+    }
     // With thousands of keys this node may have been too busy to renew the loan.
     await loan.renew();
     return decide();

@@ -2,18 +2,13 @@
 import { expect } from 'chai';
 import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
 import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
+import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 
 const key = 'victim';
 const fields = Array.from({ length: 1500 }, (_, at) => `f${at} ${at}`).join(' ');
 const small = `HSET ${key} a 1 b 2`;
 const crated = [`HSET source ${fields}`, `RENAME source ${key}`];
-
-async function runAll(ring: SimRing, node: number, lines: readonly string[]): Promise<unknown[]> {
-  const replies: unknown[] = [];
-  for (const line of lines) replies.push(await ring.run(node, ...line.split(' ')));
-  return replies;
-}
 
 function rowsIn(rows: ReadonlyMap<string, Buffer>): string[] {
   return [...rows.keys()].filter((name) => name[0] === 'd' && name.includes(key)).sort();
@@ -144,6 +139,76 @@ describe('a ring in which one owner has missed a write, and the row goes bad at 
     const where = { missed: 1, bad: 0, down: 2 };
     const [reply] = await answers(['PING', ...crated], where, [`HLEN ${key}`]);
     expect(reply).to.match(/^-UNAVAILABLE/);
+  });
+});
+
+describe('a corrupt element of a collection in memory, whose only sound copy is away', () => {
+  /** The second owner has missed `missed`, the third is down, and the row is bad at the first. */
+  async function holed(missed: string) {
+    const ring = await new SimRing(1, {
+      nodes: 3,
+      directives: { 'hint-quota-bytes': '0' },
+    }).found();
+    const names = (await ring.run(0, 'DYN.RING', 'OWNERS', 'victim')) as string[];
+    const [bad = 0, stale = 0, sound = 0] = names.map((name) => Number(name.slice(1)) - 1);
+    const stop = async (node: number): Promise<void> => {
+      await ring.time.run(ring.stop(node));
+      await ring.time.advance(1500);
+    };
+    await runAll(ring, 0, ['HSET victim a 1 b 2']);
+    await stop(stale);
+    await runAll(ring, bad, [missed]);
+    const copying = [peerKinds.replicate, peerKinds.replicateAll];
+    for (const kind of [...Object.values(syncKinds), ...copying]) ring.withheld.add(kind);
+    for (const node of [bad, sound]) await stop(node);
+    await ring.startAll();
+    await ring.time.advance(15_000);
+    await stop(sound);
+    flipRow(ring, bad, lastRowOf(ring, bad, 'victim'));
+    for (const kind of copying) ring.withheld.delete(kind);
+    const heal = async (): Promise<void> => {
+      ring.withheld.clear();
+      await ring.startAll();
+      await ring.time.advance(30_000);
+    };
+    return { ring, bad, stale, heal };
+  }
+
+  for (const [missed, left] of [
+    ['HSET victim b 5', '5'],
+    ['HDEL victim b', null],
+  ] as const) {
+    it(`is not replaced by the copy that has missed ${missed}`, async () => {
+      const { ring, bad, heal } = await holed(missed);
+      await runAll(ring, bad, ['PERSIST victim', 'HGETALL victim']);
+      await restart(ring, bad);
+      const [reply] = await runAll(ring, bad, ['HINCRBY victim b 1']);
+      await heal();
+      expect(await ring.run(bad, 'HGET', 'victim', 'b')).to.equal(left);
+      expect(reply).to.match(/^-UNAVAILABLE/);
+    });
+  }
+
+  it('does not outlast a plain SET', async () => {
+    const { ring, bad, stale } = await holed('PING');
+    expect(await runAll(ring, bad, ['SET victim text'])).to.deep.equal(['+OK']);
+    await ring.time.advance(5000);
+    const replies = await runAll(ring, stale, ['GET victim', 'DEL victim', 'HLEN victim']);
+    expect(replies).to.deep.equal(['text', 1, 0]);
+  });
+});
+
+describe('a corrupt element that is looked up while all owners are there', () => {
+  it('is repaired before the answer', async () => {
+    for (let seed = 1; seed <= 8; seed += 1) {
+      const ring = await new SimRing(seed, { nodes: 3 }).found();
+      await runAll(ring, 0, ['HSET victim a 1 b 2']);
+      const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'victim')) as string[];
+      const owner = Number(name?.slice(1)) - 1;
+      await restart(ring, owner);
+      flipRow(ring, owner, lastRowOf(ring, owner, 'victim'));
+      expect(await ring.run(owner, 'HGET', 'victim', 'b'), `seed ${seed}`).to.equal('2');
+    }
   });
 });
 

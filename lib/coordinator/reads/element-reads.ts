@@ -47,6 +47,8 @@ export class ElementReads {
   readonly #readings = new Map<string, Promise<boolean>>();
   /** Ids of keys whose own records are unread since there was news, which is told only once. */
   readonly #unread = new Set<string>();
+  /** Ids of keys whose elements are asked for because a plain write is about to end them. */
+  readonly #ending = new Set<string>();
 
   constructor(parts: ElementParts) {
     this.#parts = parts;
@@ -118,6 +120,16 @@ export class ElementReads {
     };
     for (let count = 0; count < needed; count += 1) askNext();
     return done;
+  }
+
+  /** As `confirm`, for a plain write: it must see what it can, in place of corrupt rows too. */
+  async confirmToEnd(head: Place, r: number, least: number): Promise<void> {
+    this.#ending.add(head.id);
+    try {
+      await this.confirm(head, r, this.#parts.ring.self, least);
+    } finally {
+      this.#ending.delete(head.id);
+    }
   }
 
   /** This node has taken over what a quorum holds of the key itself. */
@@ -270,11 +282,10 @@ export class ElementReads {
       await replica.drafts.absorb(incoming, nothing, from);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      // With holes this node is no part of the quorum, and a plain write must see what it can.
-      const hasHoles = this.#hasHoles(head);
+      const isEnding = this.#ending.has(head.id);
       await Promise.all(
         incoming.map(({ place, record }) =>
-          hasHoles ? replica.absorb(place, record) : this.#mergeOne(place, record),
+          isEnding ? replica.absorb(place, record) : this.#mergeOne(place, record),
         ),
       );
     }

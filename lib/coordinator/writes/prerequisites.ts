@@ -106,8 +106,10 @@ export class Prerequisites {
     const { elements, parts } = this.#tools;
     const { n, w } = parts.settings().quorum(this.#place.db);
     for (let count = Math.max(r, n - w + 1); count > 0; count -= 1) {
+      const least = Math.min(count, r);
       try {
-        await elements.confirm(this.#place, count, parts.ring.self, Math.min(count, r));
+        if (this.#plan.isPlain === true) await elements.confirmToEnd(this.#place, count, least);
+        else await elements.confirm(this.#place, count, parts.ring.self, least);
         return;
       } catch (error) {
         const areTooFew = error instanceof RedisError && error.message !== ceased;
