@@ -9,7 +9,7 @@ import { type Deferred, nothing } from '../base/later.ts';
 import type { System } from '../runtime/ports.ts';
 import type { Change } from '../storage/batch-row.ts';
 import { metaKey } from '../storage/keys.ts';
-import { readFact, sealMeta } from '../storage/meta.ts';
+import { copiesOf, readFact, sealCopies } from '../storage/meta.ts';
 import type { Store } from '../storage/store.ts';
 import { IdentityError } from './identity.ts';
 
@@ -18,12 +18,8 @@ export class LostFact extends IdentityError {}
 /** A row that is there and cannot be read. */
 export const damaged = Symbol('damaged');
 
-function copiesOf(name: string): readonly string[] {
-  return [name, `${name}-1`];
-}
-
 export function sealKept(name: string, bytes: Buffer, { hashes }: System): readonly Change[] {
-  return copiesOf(name).map((copy) => sealMeta(copy, bytes, hashes.crc32));
+  return sealCopies(name, bytes, hashes.crc32);
 }
 
 export function removeKept(name: string): readonly Change[] {
@@ -34,20 +30,30 @@ export function removeRow(name: string): Change {
   return { key: metaKey(name), row: undefined, previous: undefined };
 }
 
-/** The first copy that is sound; undefined: neither is there. Throws an IdentityError. */
+/**
+ * The first copy that is sound; undefined: neither is there. Throws an IdentityError. The other one
+ * is written anew unless it is the same, so call this before anything else writes the fact.
+ */
 export async function readKept<T>(
   store: Store,
   name: string,
   decode: (bytes: Buffer) => T,
-  { log }: System,
+  system: System,
 ): Promise<T | undefined> {
-  const copies: (T | typeof damaged | undefined)[] = [];
-  for (const copy of copiesOf(name)) copies.push(await readRow(store, metaKey(copy), decode));
-  const sound = copies.find((copy): copy is T => copy !== undefined && copy !== damaged);
-  if (!copies.includes(damaged)) return sound;
-  if (sound === undefined) throw damageOf(name);
-  log.warning('one of two copies is damaged', { row: name });
-  return sound;
+  const read = (bytes: Buffer) => ({ bytes, fact: decode(bytes) });
+  const copies = await Promise.all(
+    copiesOf(name).map((copy) => readRow(store, metaKey(copy), read)),
+  );
+  const [sound, second] = copies.filter((copy) => copy !== undefined && copy !== damaged);
+  if (copies.includes(damaged)) {
+    if (sound === undefined) throw damageOf(name);
+    system.log.warning('one of two copies is damaged', { row: name });
+  }
+  if (sound !== undefined && second?.bytes.equals(sound.bytes) !== true) {
+    // On a full disk the next start tries again.
+    await store.write(sealKept(name, sound.bytes, system)).then(nothing, nothing);
+  }
+  return sound?.fact;
 }
 
 export async function readRow<T>(

@@ -99,10 +99,12 @@ export async function readMemory(store: Store, system: System, spare?: Identity)
 }
 
 async function readRows(store: Store, system: System): Promise<Memory> {
-  const nodeId = await readRow(store, metaKey(names.node), decodeNodeId);
+  const node = await readRow(store, metaKey(names.node), decodeNodeId);
   const joining = await readRow(store, metaKey(names.joining), (bytes) => bytes.toString());
-  if (nodeId === damaged || joining === damaged) throw damageOf('identity');
+  if (joining === damaged) throw damageOf('identity');
   const identity = await readKept(store, names.identity, decodeIdentity, system);
+  const nodeId = node === damaged ? identity?.nodeId : node;
+  if (node === damaged && nodeId === undefined) throw damageOf('identity');
   const newest = await readGenerations(store, system);
   generations.set(store, newest?.generation ?? 0);
   if (identity !== undefined && nodeId !== undefined && newest === undefined) {
@@ -176,7 +178,8 @@ export function forgetRing(store: Store, seed: string, { hashes }: System): Defe
   return writeSynced(store, [
     ...removeKept(names.identity),
     ...removeKept(ballotRow),
-    ...[...ringNames, flushMetaName, reclaimedMetaName].map(removeRow),
+    ...removeKept(flushMetaName),
+    ...[...ringNames, reclaimedMetaName].map(removeRow),
     { key: aloneKey, row: undefined, previous: undefined },
     sealMeta(names.joining, Buffer.from(seed), hashes.crc32),
   ]);

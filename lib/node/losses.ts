@@ -5,9 +5,10 @@
  *   row `losses` = u8 version 1 | records u48
  */
 import { nothing } from '../base/later.ts';
+import { damaged, readRow } from '../membership/kept-rows.ts';
 import type { System } from '../runtime/ports.ts';
 import { metaKey } from '../storage/keys.ts';
-import { readMeta, sealMeta } from '../storage/meta.ts';
+import { sealMeta } from '../storage/meta.ts';
 import type { Store } from '../storage/store.ts';
 
 const rowName = 'losses';
@@ -25,9 +26,12 @@ export class Losses {
   }
 
   static async remembered(store: Store, system: System, isAlone: () => boolean): Promise<Losses> {
-    const row = await readMeta(store, rowName);
-    const isKnown = row !== undefined && row[0] === version;
-    const losses = new Losses(store, system, isKnown ? row.readUIntBE(1, 6) : 0);
+    const found = await readRow(store, metaKey(rowName), (row) =>
+      row[0] === version ? row.readUIntBE(1, 6) : undefined,
+    );
+    const isKnown = found !== undefined;
+    // A damaged row still tells that one record at least was lost.
+    const losses = new Losses(store, system, found === damaged ? 1 : (found ?? 0));
     if (isKnown && !isAlone()) losses.forget();
     else if (isKnown) losses.#tell();
     store.verified.listen(() => {

@@ -20,7 +20,6 @@ import { type Belonging, Founding } from '../membership/founding.ts';
 import { RingClock } from '../membership/ring-clock.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { PubSub } from '../pubsub/pubsub.ts';
-import { FlushStamps, flushMetaName, reclaimedMetaName } from '../records/flush-stamps.ts';
 import { census } from '../replica/census.ts';
 import { FoundKeys } from '../replica/collections/found-keys.ts';
 import { HintStore } from '../replica/hint-store.ts';
@@ -33,7 +32,6 @@ import { AdmissionController } from '../runtime/admission-controller.ts';
 import { LongWaits } from '../runtime/long-waits.ts';
 import type { System } from '../runtime/ports.ts';
 import type { OpenReport } from '../storage/first-open.ts';
-import { readMeta } from '../storage/meta.ts';
 import type { Storage } from '../storage/storage.ts';
 import { Store } from '../storage/store.ts';
 import type { Transport } from '../transport/transport.ts';
@@ -46,6 +44,7 @@ import { Losses } from './losses.ts';
 import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 import { appendfsyncOf, recordCacheBytes } from './storage-settings.ts';
+import { flushedStamps, reclaimedStamps } from './stored-flushes.ts';
 
 export interface NodePorts {
   readonly system: System;
@@ -92,8 +91,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     lastStamp: () => clock.last,
     background,
     longWaits: ports.longWaits,
-    census: (snapshot) =>
-      census(snapshot, { ...counted, isReady, isSettled: () => store.settled() }),
+    census: (snapshot) => census(snapshot, { ...counted, isReady, store }),
     beforeBatch: () => transport.flush(),
     onFence: () => takeBack(),
     onReopened: () => reopened(),
@@ -114,7 +112,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     cacheBytes: recordCacheBytes(config),
   });
   isReady.settle();
-  replica.restoreFlushed(await flushStamps(store, flushMetaName, databases));
+  replica.restoreFlushed(await flushedStamps(store, databases, system));
   takeBack = () => replica.takeBack();
   reopened = () => {
     replica.reopened();
@@ -157,7 +155,7 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
   trustMarker(report, anatomy);
   warnOfHiddenKeys(config, databases, store, system.log);
   background.start();
-  sweeper.start(await flushStamps(store, reclaimedMetaName, databases));
+  sweeper.start(await reclaimedStamps(store, databases));
   hints.start();
   await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
 }
@@ -226,9 +224,4 @@ async function belong(
     await store.close();
     throw error;
   }
-}
-
-async function flushStamps(store: Store, name: string, databases: number): Promise<FlushStamps> {
-  const bytes = await readMeta(store, name);
-  return bytes === undefined ? FlushStamps.none(databases) : FlushStamps.decode(bytes);
 }

@@ -9,7 +9,7 @@
 import { readStamp, stampBytes, writeStamp } from '../base/bytes.ts';
 import type { Stamp } from '../causal/record.ts';
 
-/** The rows that keep the stamps in force, and those whose space has been reclaimed. */
+/** The stamps in force, which are kept twice, and those whose space has been reclaimed. */
 export const flushMetaName = 'flush';
 export const reclaimedMetaName = 'reclaimed';
 

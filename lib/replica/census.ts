@@ -9,8 +9,10 @@ import { placeOfStorageKey } from '../records/place.ts';
 import { countedAs, countHint, countHintRow, ofElement, tallied } from '../records/tallies.ts';
 import type { Census } from '../storage/background-scan.ts';
 import { families, metaKey, parseHintKey } from '../storage/keys.ts';
+import { copiesOf } from '../storage/meta.ts';
 import { bodyEnd, bodyStart } from '../storage/row.ts';
 import type { Snapshot } from '../storage/storage.ts';
+import type { Store } from '../storage/store.ts';
 import type { FoundKeys } from './collections/found-keys.ts';
 import type { KeyFilter } from './rows/key-filter.ts';
 import type { RecordFollower } from './rows/record-follower.ts';
@@ -23,25 +25,21 @@ export interface CensusParties {
   readonly foundKeys: FoundKeys;
   /** Settles once the follower is ready for records. */
   readonly isReady: Later<unknown>;
-  /** Settles when everything is committed, or has failed, that has been written so far. */
-  isSettled(): PromiseLike<unknown>;
+  readonly store: Pick<Store, 'settled' | 'sound'>;
 }
 
 /** `snapshot` has been taken in this turn. */
 export async function census(
   snapshot: Snapshot,
-  { filter, follower, slotCounts, foundKeys, isReady, isSettled }: CensusParties,
+  { filter, follower, slotCounts, foundKeys, isReady, store }: CensusParties,
 ): Promise<Census> {
   slotCounts?.beginCensus();
   follower.beginCensus();
   filter.beginCensus();
-  await isSettled();
-  await isSettled();
+  await store.settled();
+  await store.settled();
   await isReady;
-  const stored = await snapshot.get(metaKey(flushMetaName));
-  const stamps = FlushStamps.decode(
-    stored === undefined ? Buffer.alloc(0) : stored.subarray(bodyStart, bodyEnd(stored)),
-  );
+  const stamps = await stampsIn(snapshot, store);
   const view = newWinnerView();
   const take: Census['take'] = (key, row, count, isSound) => {
     const isHint = key[0] === families.hint;
@@ -68,4 +66,14 @@ export async function census(
     slotCounts?.endCensus();
   };
   return { take, end };
+}
+
+/** Those of the first sound copy. */
+async function stampsIn(snapshot: Snapshot, store: Pick<Store, 'sound'>): Promise<FlushStamps> {
+  for (const key of copiesOf(flushMetaName).map(metaKey)) {
+    const row = await snapshot.get(key);
+    if (row === undefined || !store.sound(key, row)) continue;
+    return FlushStamps.decode(row.subarray(bodyStart, bodyEnd(row)));
+  }
+  return FlushStamps.none(0);
 }

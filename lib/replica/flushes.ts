@@ -9,7 +9,7 @@ import type { StampClock } from '../causal/stamp-clock.ts';
 import { FlushStamps, flushMetaName } from '../records/flush-stamps.ts';
 import { tallyExpiring, tallyLive } from '../records/tallies.ts';
 import type { System } from '../runtime/ports.ts';
-import { readMeta, sealMeta } from '../storage/meta.ts';
+import { copiesOf, readMeta, sealCopies } from '../storage/meta.ts';
 import type { Store } from '../storage/store.ts';
 import type { RecordFollower } from './rows/record-follower.ts';
 import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
@@ -69,8 +69,8 @@ export class Flushes {
       { index: tallyLive(db), reset: true } as const,
       { index: tallyExpiring(db), reset: true } as const,
     ]);
-    const row = sealMeta(flushMetaName, stamps.encode(), this.#system.hashes.crc32);
-    const written = this.#store.write([row], resets).then(
+    const rows = sealCopies(flushMetaName, stamps.encode(), this.#system.hashes.crc32);
+    const written = this.#store.write(rows, resets).then(
       () => {
         this.#durable = stamps;
         this.#options.follower?.flushed(raised);
@@ -113,7 +113,9 @@ export class Flushes {
    * all.
    */
   reread(): void {
-    readMeta(this.#store, flushMetaName).then(
+    const [first, second] = copiesOf(flushMetaName);
+    const stored = readMeta(this.#store, first).catch(() => readMeta(this.#store, second));
+    stored.then(
       (bytes) => {
         if (bytes === undefined) return;
         const found = FlushStamps.decode(bytes);

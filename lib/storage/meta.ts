@@ -4,6 +4,15 @@ import { metaKey } from './keys.ts';
 import { bodyEnd, bodyStart, type Crc32, sealRow } from './row.ts';
 import type { Store } from './store.ts';
 
+/** The rows of a fact that is kept twice, so that one corrupt row is no loss. */
+export function copiesOf(name: string): readonly [first: string, second: string] {
+  return [name, `${name}-1`];
+}
+
+export function sealCopies(name: string, bytes: Buffer, crc32: Crc32): readonly Change[] {
+  return copiesOf(name).map((copy) => sealMeta(copy, bytes, crc32));
+}
+
 export function sealMeta(name: string, bytes: Buffer, crc32: Crc32): Change {
   return sealFact(metaKey(name), bytes, crc32);
 }

@@ -145,7 +145,7 @@ export class ReplicaRig {
       ballastBytes: 1000,
       lastStamp: () => clock.last,
       background: { slice: () => Promise.resolve() },
-      census: (snapshot) => census(snapshot, { ...counted, isSettled: () => store.settled() }),
+      census: (snapshot) => census(snapshot, { ...counted, store }),
       onFence: () => replica.takeBack(),
       onReopened: () => replica.reopened(),
     });

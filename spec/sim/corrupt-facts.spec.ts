@@ -1,0 +1,83 @@
+/** One corrupt row among the facts of a node, or among its libraries. */
+import { expect } from 'chai';
+import { bodyStart } from '../../lib/storage/row.ts';
+import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
+import { SimRing } from './sim-ring.ts';
+
+describe('a node with one corrupt row of its facts', () => {
+  async function flushed(nodes: number): Promise<SimRing> {
+    const ring = await new SimRing(1, { nodes }).found();
+    await runAll(ring, 0, ['SET old 1', 'FLUSHALL', 'SET a 1', 'SET b 1']);
+    await ring.time.advance(5000);
+    return ring;
+  }
+
+  for (const nodes of [1, 3]) {
+    for (const name of ['flush', 'reclaimed', 'node']) {
+      it(`starts in a ring of ${nodes}: ${name}`, async () => {
+        const ring = await flushed(nodes);
+        flipRow(ring, 0, `m${name}`);
+        await restart(ring, 0);
+        expect(await runAll(ring, 0, ['GET old', 'GET a', 'DBSIZE'])).to.deep.equal([null, '1', 2]);
+      });
+    }
+  }
+
+  it('writes a corrupt copy anew, so that the other one may go bad later', async () => {
+    const ring = await flushed(1);
+    for (const name of ['mflush', 'mflush-1']) {
+      flipRow(ring, 0, name);
+      await restart(ring, 0);
+    }
+    await restart(ring, 0);
+    expect(await runAll(ring, 0, ['GET old', 'GET a'])).to.deep.equal([null, '1']);
+    expect((await ring.info(0)).get('storage_state')).to.equal('ok');
+  });
+
+  it('makes the second copy that an older version has not written', async () => {
+    const ring = await flushed(1);
+    ring.at(0).disk.revert(Buffer.from('mflush-1'), undefined);
+    await restart(ring, 0);
+    flipRow(ring, 0, 'mflush');
+    await restart(ring, 0);
+    expect(await runAll(ring, 0, ['GET old', 'GET a'])).to.deep.equal([null, '1']);
+  });
+
+  it('still tells that there were losses if their count is corrupt', async () => {
+    const ring = await flushed(1);
+    ring.at(0).disk.revert(Buffer.from(lastRowOf(ring, 0, '\x01a') ?? '', 'latin1'), undefined);
+    await restart(ring, 0);
+    flipRow(ring, 0, 'mlosses');
+    await restart(ring, 0);
+    expect((await ring.info(0)).get('lost_records')).to.equal('1');
+  });
+
+  it('does not count its keys by a corrupt flush stamp', async () => {
+    const ring = await flushed(1);
+    const { disk } = ring.at(0);
+    const row = Buffer.from(disk.rows.get('mflush') ?? []);
+    row.writeUInt8(row.readUInt8(bodyStart) ^ 8, bodyStart);
+    disk.revert(Buffer.from('mflush'), row);
+    // Everything is counted again after a failed batch.
+    disk.failBatches = 1;
+    await runAll(ring, 0, ['SET a 2']);
+    await ring.time.advance(60_000);
+    expect(await runAll(ring, 0, ['DBSIZE', 'DEL b', 'DBSIZE'])).to.deep.equal([2, 1, 1]);
+  });
+});
+
+describe('a node that is alone with a corrupt library', () => {
+  const source = (name: string): string =>
+    `#!lua name=${name}\nredis.register_function('f${name}', function() return 1 end)`;
+
+  it('calls the others, saves, and takes it anew', async () => {
+    const ring = await new SimRing(1, { nodes: 1 }).found();
+    for (const name of ['bad', 'good']) await ring.run(0, 'FUNCTION', 'LOAD', source(name));
+    await ring.time.advance(1000);
+    flipRow(ring, 0, lastRowOf(ring, 0, 'bad'));
+    await restart(ring, 0);
+    expect(await runAll(ring, 0, ['FCALL fgood 0', 'SAVE'])).to.deep.equal([1, '+OK']);
+    expect(await ring.run(0, 'FUNCTION', 'LOAD', 'REPLACE', source('bad'))).to.equal('bad');
+    expect(await ring.run(0, 'FCALL', 'fbad', 0)).to.equal(1);
+  });
+});
