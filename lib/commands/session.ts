@@ -151,7 +151,7 @@ export class Session implements Recipient {
   }
 
   expects(parcel: Parcel): void {
-    if (this.#isGone) parcel.giveBack();
+    if (this.#isGone) this.#miss(parcel);
     else if (this.parcels === undefined) parcel.confirm();
     else this.parcels.push(parcel);
   }
@@ -165,8 +165,17 @@ export class Session implements Recipient {
   leave(): void {
     if (this.#isGone) return;
     this.#isGone = true;
-    for (const parcel of this.parcels?.splice(0) ?? []) parcel.giveBack();
+    for (const parcel of this.parcels?.splice(0) ?? []) this.#miss(parcel);
     for (const run of this.#leavers ?? []) run();
     this.#leavers = undefined;
+  }
+
+  /**
+   * Redis takes nothing for a client that has stopped waiting, so that goes back. Any other pop
+   * counts whether its answer is read or not, and the commands behind it have built on it.
+   */
+  #miss(parcel: Parcel): void {
+    if (this.unblock === undefined && this.unblockAhead === undefined) parcel.confirm();
+    else parcel.giveBack();
   }
 }

@@ -109,9 +109,9 @@ export interface Taken {
 export interface Parcel {
   /** Names it to other nodes. */
   readonly label: Buffer;
-  /** The answer has been written to the client. */
+  /** The answer has been written to the client, or is not wanted. */
   confirm(): void;
-  /** The client has gone without it. */
+  /** The client has stopped waiting for it. */
   giveBack(): void;
 }
 

@@ -321,18 +321,33 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is back when the client has gone without it, and counted once, at one node too', async () => {
+  it('is back when its client has stopped waiting, and counted once, at one node too', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {
         const before = await returnedIn(among);
         await among.run(node, 'ZADD', 'places', 1, 'a', 2, 'b');
         const session = among.session(node);
         session.parcels = [];
-        among.begin(node, session, 'ZPOPMIN', 'places').listen(nothing, nothing);
+        among.begin(node, session, 'BZPOPMIN', 'places', 0).listen(nothing, nothing);
         session.leave();
         await among.time.advance(backMs);
         expect(await among.run(node, 'ZRANGE', 'places', 0, -1)).to.deep.equal(['a', 'b']);
         expect(await returnedIn(among)).to.equal(before + 1);
+      }
+    }
+  });
+
+  it('stays away when a client that does not wait has left before the answer', async () => {
+    for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
+      for (const node of among.present) {
+        await among.run(node, 'SADD', 'tickets', 'a');
+        const session = among.session(node);
+        session.parcels = [];
+        const popped = among.begin(node, session, 'SPOP', 'tickets');
+        session.leave();
+        await among.time.run(Promise.resolve(popped));
+        await among.time.advance(backMs);
+        expect(await among.run(node, 'EXISTS', 'tickets'), `node ${node}`).to.equal(0);
       }
     }
   });
@@ -351,8 +366,8 @@ describe('an element on its way to its client', () => {
       const session = growing.session(node);
       if (!stays) session.parcels = [];
       growing
-        .begin(node, session, 'LPOP', key)
-        .listen((answer) => stays && had.push(String(answer)), nothing);
+        .begin(node, session, 'BLPOP', key, 1)
+        .listen((answer) => stays && had.push(...String(answer).split(',')), nothing);
       if (!stays) session.leave();
       await growing.time.advance(5);
     }

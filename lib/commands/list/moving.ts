@@ -60,7 +60,7 @@ async function moveApart(
   try {
     await pushes[to](call, [Buffer.from(`${name[to]}PUSH`), target as Buffer, item]);
   } catch (error) {
-    carrier.leave();
+    carrier.parcels?.pop()?.giveBack();
     throw error;
   }
   carrier.confirmParcels(1);
