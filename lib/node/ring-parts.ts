@@ -27,6 +27,7 @@ import { UnderWay } from '../coordinator/succession/under-way.ts';
 import { isFilledSoon } from '../coordinator/succession/vacancy.ts';
 import { openedBatch } from '../handoff/refill.ts';
 import { Membership } from '../membership/membership.ts';
+import type { Trackers } from '../membership/topology.ts';
 import { Locator } from '../records/place.ts';
 import type { Anatomy } from './anatomy.ts';
 import { followSettings, leastW } from './ring-settings.ts';
@@ -131,10 +132,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
   late.pings = new Pings(needed.replica, needed.ringClock, {
     bootNonce: store.bootNonce,
     databases: topology.identity.databases,
-    trackers: () => {
-      const { adopted, complete, reading } = topology.trackers;
-      return { adopted, complete, reading, oldest: retirement.oldest };
-    },
+    trackers: () => withOldest(topology.trackers, retirement.oldest),
     disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
     heard: (member, said) => membership.heard(ring.idOf(member), said),
     term: () => succession.term,
@@ -152,6 +150,10 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     ...{ ...members, terms, succession, lastMessages, damage },
     ...{ underWay, sentUnits, decisions, retirement },
   });
+}
+
+function withOldest({ adopted, complete, reading }: Trackers, oldest: number): Trackers {
+  return { adopted, complete, reading, oldest };
 }
 
 export function silenceMsOf({ config }: Pick<Anatomy, 'config'>): number {
