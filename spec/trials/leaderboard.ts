@@ -2,9 +2,8 @@
  * A sorted set of a million members: what commands cost beside one of a thousand, and how soon it
  * answers after a restart, or after its first owner was killed.
  */
-import type { Redis } from 'ioredis';
-import { median } from '../../bench/table.ts';
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
+import { below, type Commands, compareCosts, msOf } from './costs.ts';
 import type { Lab } from './lab.ts';
 import { type Report, sleep, type Trial, times } from './trial.ts';
 
@@ -15,20 +14,16 @@ const sizes = { [large]: 1_000_000, [small]: 1000 } as const;
 type Board = keyof typeof sizes;
 
 const addsTogether = 1000;
-const rounds = 9;
-const callsEach = 1000;
-const costShareMax = 1.3;
 const scoreMsMax = 100;
 const readyMsMax = 5000;
 const takeOverMsMax = 1000;
 /** The other owners have read the key by then. */
 const readAheadMs = 20_000;
 
-const below = (count: number): number => Math.floor(Math.random() * count);
 const member = (board: Board): string => `player:${below(sizes[board])}`;
 const score = (): number => below(1e9);
 
-const commands: Readonly<Record<string, (client: Redis, board: Board) => Promise<unknown>>> = {
+const commands: Commands<Board> = {
   ZADD: (client, board) => client.zadd(board, score(), member(board)),
   ZRANK: (client, board) => client.zrank(board, member(board)),
   'ZRANGE of ten': (client, board) => {
@@ -44,24 +39,6 @@ async function fill({ client }: RingNode, board: Board): Promise<void> {
     });
     await client.call('ZADD', board, ...pairs.flat());
   });
-}
-
-async function msOf(work: () => Promise<unknown>): Promise<number> {
-  const beganMs = performance.now();
-  await work();
-  return performance.now() - beganMs;
-}
-
-async function compareCosts(report: Report, { client }: RingNode): Promise<void> {
-  for (const [name, call] of Object.entries(commands)) {
-    const cost = (board: Board): Promise<number> =>
-      msOf(() => times(callsEach, 1, async () => void (await call(client, board))));
-    const shares: number[] = [];
-    while (shares.length < rounds) shares.push((await cost(large)) / (await cost(small)));
-    const share = median(shares);
-    const rule = `${name} costs at most ${costShareMax} times as much in the large one`;
-    report.check(share <= costShareMax, rule, share.toFixed(2));
-  }
 }
 
 /** The score and the rank of one member, which no restart may change. */
@@ -112,7 +89,7 @@ export const leaderboardTrials: readonly Trial[] = settings.map(({ nodes, summar
     const node = ring.node(0);
     await fill(node, large);
     await fill(node, small);
-    await compareCosts(report, node);
+    await compareCosts(report, node.client, commands, [large, small]);
     await trouble(report, ring);
   },
 }));

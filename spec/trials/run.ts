@@ -22,6 +22,7 @@ import { grow } from './grow.ts';
 import { heal } from './heal.ts';
 import { jobTrials } from './jobs.ts';
 import { Lab, lacksOf } from './lab.ts';
+import { largeHashTrials } from './large-hash.ts';
 import { leaderboardTrials } from './leaderboard.ts';
 import { levelTrials } from './level.ts';
 import { months } from './months.ts';
@@ -35,7 +36,8 @@ import { zones } from './zones.ts';
 
 const trials: readonly Trial[] = [
   ...[grow, resize, replace, refill, heal, zones, partition, twoOperators, clusterClients],
-  ...[months, ...levelTrials, ...jobTrials, ...leaderboardTrials, ...asOneRedisTrials],
+  ...[months, ...levelTrials, ...jobTrials, ...asOneRedisTrials],
+  ...[...largeHashTrials, ...leaderboardTrials],
 ];
 /** Names of trials that others have taken in. */
 const aliases: Readonly<Record<string, string>> = {

@@ -96,8 +96,8 @@ async function actorsOf({ client }: RingNode): Promise<number> {
   return ((await client.call('DYN.CONTEXT', 'DESCRIBE', String(context))) as unknown[]).length;
 }
 
-/** Its own, without the files that it has mapped. */
-function memoryOf(pid: number): number {
+/** Its own in MB, without the files that it has mapped. */
+export function memoryOf(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(status)?.[1]) / 1000;
 }
