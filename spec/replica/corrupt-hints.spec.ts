@@ -21,11 +21,17 @@ function isHintOf(name: string): (key: Buffer) => boolean {
   return (key) => key.equals(wanted);
 }
 
-/** Hints for `a` of x, y and z, that of y damaged while the process was down. */
-async function damaged(seed: number, kind: HintKind = 'load-bearing'): Promise<ReplicaRig> {
+/** Hints for `a` of x, y and z, on the disk only. */
+async function restarted(seed: number, kind: HintKind): Promise<ReplicaRig> {
   const rig = await ReplicaRig.started(seed);
   for (const name of names) await rig.run(rig.hints.keep(a, placeOf(name), record, kind));
   await rig.crash();
+  return rig;
+}
+
+/** That of y was damaged while the process was down. */
+async function damaged(seed: number, kind: HintKind = 'load-bearing'): Promise<ReplicaRig> {
+  const rig = await restarted(seed, kind);
   rig.disk.flipBit(isHintOf('y'));
   await rig.crash();
   return rig;
@@ -83,8 +89,10 @@ describe('a corrupt hint', () => {
   });
 
   it('is pending until it has gone, so that an operator looks at it', async () => {
-    const rig = await damaged(22);
-    await rig.run(rig.store.settled());
+    const rig = await restarted(22, 'load-bearing');
+    // Behind the search at the start, which would remove it.
+    await rig.time.advance(200);
+    rig.disk.flipBit(isHintOf('y'));
     rig.disk.failBatches = 1;
     rig.disk.failedBatches = 'lose';
     expect(await failureOf(rig.run(rig.hints.page(a, undefined, 9)))).to.be.instanceOf(StoreError);

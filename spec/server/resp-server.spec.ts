@@ -309,9 +309,11 @@ describe('RESP server', () => {
       takes('e');
       server.dispatch.answer('e');
       await settled();
+      expect(told).to.deep.equal(['b had']);
+      // A client that has not waited for it may leave without it.
       client.socket.resetAndDestroy();
       await until(() => told.length > 1);
-      expect(told).to.deep.equal(['b had', 'e back']);
+      expect(told).to.deep.equal(['b had', 'e had']);
     });
 
     it('counts what was taken as delivered while the next request waits', async () => {

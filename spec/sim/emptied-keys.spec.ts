@@ -110,6 +110,8 @@ describe('the removal of the last element that an owner knows', () => {
     await ring.time.advance(healedMs);
     await restartAll();
     expect(await ring.run(0, 'SPOP', key)).to.equal('x');
+    // With R = 1 a node reads its own copy, which gets the change a moment later.
+    await ring.time.advance(100);
     expect(await ring.run(0, 'TYPE', key)).to.equal('+hash');
     expect(await ring.run(0, 'SET', key, 'text')).to.equal('+OK');
     await ring.time.advance(healedMs);
