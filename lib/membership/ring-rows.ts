@@ -19,7 +19,7 @@ import { assert } from '../base/assert.ts';
 import { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { StoreError } from '../base/errors.ts';
-import type { Deferred } from '../base/later.ts';
+import { type Deferred, nothing } from '../base/later.ts';
 import { flushMetaName, reclaimedMetaName } from '../records/flush-stamps.ts';
 import type { System } from '../runtime/ports.ts';
 import type { Change } from '../storage/batch-row.ts';
@@ -104,16 +104,20 @@ async function readRows(store: Store, system: System): Promise<Memory> {
   if (joining === damaged) throw damageOf('identity');
   const identity = await readKept(store, names.identity, decodeIdentity, system);
   const nodeId = node === damaged ? identity?.nodeId : node;
-  if (node === damaged && nodeId === undefined) throw damageOf('identity');
+  if (node === damaged) {
+    if (nodeId === undefined) throw damageOf('identity');
+    // It is all that is left once this node forgets its ring to join another.
+    await store.write([sealNode(nodeId, system)]).then(nothing, nothing);
+  }
   const newest = await readGenerations(store, system);
-  generations.set(store, newest?.generation ?? 0);
   if (identity !== undefined && nodeId !== undefined && newest === undefined) {
     throw new LostFact('the layout of the ring is missing: restore the data directory');
   }
   return { nodeId, identity, ring: newest && tableOf(newest), joining };
 }
 
-async function readGenerations(store: Store, { log }: System): Promise<Generation | undefined> {
+/** A damaged row is written anew from the other one. */
+async function readGenerations(store: Store, system: System): Promise<Generation | undefined> {
   let newest: Generation | undefined;
   let bad: string | undefined;
   for (const name of ringNames) {
@@ -121,9 +125,12 @@ async function readGenerations(store: Store, { log }: System): Promise<Generatio
     if (found === damaged) bad = name;
     else if (found !== undefined && found.generation > (newest?.generation ?? 0)) newest = found;
   }
+  generations.set(store, newest?.generation ?? 0);
   if (bad === undefined) return newest;
   if (newest === undefined) throw damageOf('ring');
-  log.warning('one of two tables of the ring is damaged', { row: bad, kept: newest.generation });
+  const fields = { row: bad, kept: newest.generation };
+  system.log.warning('one of two tables of the ring is damaged', fields);
+  await store.write(sealRing(store, tableOf(newest), system)).then(nothing, nothing);
   return newest;
 }
 

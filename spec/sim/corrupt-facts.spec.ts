@@ -34,6 +34,16 @@ describe('a node with one corrupt row of its facts', () => {
     expect((await ring.info(0)).get('storage_state')).to.equal('ok');
   });
 
+  for (const name of ['node', 'ring-0', 'ring-1']) {
+    it(`is sound from the second start on: ${name}`, async () => {
+      const ring = await flushed(1);
+      flipRow(ring, 0, `m${name}`);
+      await restart(ring, 0);
+      await restart(ring, 0);
+      expect((await ring.info(0)).get('storage_state')).to.equal('ok');
+    });
+  }
+
   it('makes the second copy that an older version has not written', async () => {
     const ring = await flushed(1);
     ring.at(0).disk.revert(Buffer.from('mflush-1'), undefined);
