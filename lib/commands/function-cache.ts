@@ -46,6 +46,8 @@ interface Reading {
 }
 
 export class FunctionCache {
+  /** Libraries that a node alone has passed over, until they are written or removed. */
+  readonly corrupt: Set<string> = new Set();
   /** What was read last. */
   #libraries: Libraries = new Map();
   /** Libraries that were there or have been spoken of. */
@@ -141,13 +143,25 @@ export class FunctionCache {
   ): Promise<Libraries> {
     const found = new Map<string, KnownLibrary>();
     for (const name of names) {
-      const shown = await sourceOf(coordinator, name);
+      const shown = await this.#sourceOf(name, coordinator);
       if (shown === undefined) continue;
       const same = this.#libraries.get(name);
       const isSame = same?.source.equals(shown.bytes) === true;
       found.set(name, isSame ? same : compiled(shown.bytes, clock));
     }
     return found;
+  }
+
+  async #sourceOf(name: string, coordinator: Coordinator): Promise<Visible | undefined> {
+    try {
+      const shown = await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
+      this.corrupt.delete(name);
+      return shown;
+    } catch (error) {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      this.corrupt.add(name);
+      return undefined;
+    }
   }
 }
 
@@ -166,16 +180,6 @@ export function libraryWith(
     if (isBefore && library.functions.has(name)) found = library;
   }
   return found;
-}
-
-/** A node that is alone passes over a corrupt library, which its log names. */
-async function sourceOf(coordinator: Coordinator, name: string): Promise<Visible | undefined> {
-  try {
-    return await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
-  } catch (error) {
-    if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-    return undefined;
-  }
 }
 
 async function searched(coordinator: Coordinator): Promise<readonly string[]> {

@@ -80,12 +80,24 @@ describe('a node that is alone with a corrupt library', () => {
   const source = (name: string): string =>
     `#!lua name=${name}\nredis.register_function('f${name}', function() return 1 end)`;
 
-  it('calls the others, saves, and takes it anew', async () => {
+  async function damaged(): Promise<SimRing> {
     const ring = await new SimRing(1, { nodes: 1 }).found();
     for (const name of ['bad', 'good']) await ring.run(0, 'FUNCTION', 'LOAD', source(name));
     await ring.time.advance(1000);
     flipRow(ring, 0, lastRowOf(ring, 0, 'bad'));
     await restart(ring, 0);
+    return ring;
+  }
+
+  it('is rid of it by FUNCTION FLUSH', async () => {
+    const ring = await damaged();
+    expect(await ring.run(0, 'FUNCTION', 'FLUSH')).to.equal('+OK');
+    await restart(ring, 0);
+    expect((await ring.info(0)).get('storage_state')).to.equal('ok');
+  });
+
+  it('calls the others, saves, and takes it anew', async () => {
+    const ring = await damaged();
     expect(await runAll(ring, 0, ['FCALL fgood 0', 'SAVE'])).to.deep.equal([1, '+OK']);
     expect(await ring.run(0, 'FUNCTION', 'LOAD', 'REPLACE', source('bad'))).to.equal('bad');
     expect(await ring.run(0, 'FCALL', 'fbad', 0)).to.equal(1);

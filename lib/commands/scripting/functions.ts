@@ -61,7 +61,7 @@ async function flush(call: Call, args: readonly Buffer[]): Promise<Reply> {
   if (mode !== undefined && !isWord(mode, 'async') && !isWord(mode, 'sync')) {
     throw new RedisError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   }
-  await remove(call, [...(await storedLibraries(call)).keys()]);
+  await remove(call, [...(await storedLibraries(call)).keys(), ...call.functions.corrupt]);
   return ok;
 }
 

@@ -52,7 +52,8 @@ async function restore(
   policy: (typeof policies)[number],
 ): Promise<Reply> {
   const others = new Map(await storedLibraries(call));
-  const flushed = policy === 'flush' ? [...others.keys()].filter((name) => !brought.has(name)) : [];
+  const names = [...others.keys(), ...call.functions.corrupt];
+  const flushed = policy === 'flush' ? names.filter((name) => !brought.has(name)) : [];
   if (policy === 'flush') others.clear();
   for (const [name, { source }] of brought) {
     const stored = others.get(name);
