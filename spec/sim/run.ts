@@ -69,7 +69,10 @@ async function runSeeds(): Promise<number> {
   const summary = await campaign.run((outcome) => {
     if (values.hash) console.log(`seed ${outcome.seed} hash ${outcome.hash}`);
     if (values.trace && outcome.failures.length === 0) console.log(outcome.trace.join('\n'));
-    if (outcome.failures.length > 0) failed.push(outcome);
+    if (outcome.failures.length > 0) {
+      failed.push(outcome);
+      if (runs > runsPerLine) console.log(`seed ${outcome.seed}: ${headOf(outcome.failures)}`);
+    }
     done += 1;
     if (done % runsPerLine === 0 && done < runs)
       console.log(`${done} runs, ${failed.length} failed`);
