@@ -12,6 +12,7 @@
  */
 import { mapKey } from '../base/bytes.ts';
 import { StoreError } from '../base/errors.ts';
+import { isCorruptThere } from '../coordinator/common/damage.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import type { Hint } from '../replica/hint-store.ts';
 import type { Layout } from '../ring/layout.ts';
@@ -135,8 +136,14 @@ export class Handoff {
   async #deliver(member: number, hint: Hint): Promise<boolean> {
     const target = this.#parts.ring.idBytesOf(member);
     if (allOwnersOf(this.#parts, hint.place.slot).includes(member)) {
-      await this.#handOver(target, hint, [member]);
-      return true;
+      try {
+        await this.#handOver(target, hint, [member]);
+        return true;
+      } catch (error) {
+        // This one waits until the row there is repaired; those behind it do not.
+        if (isCorruptThere(error)) return false;
+        throw error;
+      }
     }
     this.#searched.delete(mapKey(target));
     return false;

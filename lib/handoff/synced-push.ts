@@ -4,6 +4,7 @@
  */
 import { after, Deferred } from '../base/later.ts';
 import type { Record } from '../causal/record.ts';
+import { accessOfLate } from '../coordinator/common/damage.ts';
 import { timeoutFor } from '../coordinator/common/deadlines.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
@@ -33,7 +34,9 @@ export function pushSynced(
         return transport.call(ring.idOf(owner), peerKinds.replicate, body, timeoutMs);
       }
       const held = new Deferred<void>();
-      held.follow(() => after(replica.absorb(place, record), () => store.sync()));
+      held.follow(() =>
+        after(replica.absorb(place, record, accessOfLate(ring)), () => store.sync()),
+      );
       return held;
     }),
   );

@@ -310,15 +310,19 @@ export class Replica {
   }
 
   /**
-   * Merges a record from a peer into the one held here. A corrupt record counts as none and is
-   * always replaced. Returns the merged record, without flushed siblings, once it is committed.
+   * Merges a record from a peer into the one held here. With `overwrite` a corrupt record counts
+   * as none. Returns the merged record, without flushed siblings, once it is committed.
    * `incoming` is borrowed for the call. The values of the result are those of `incoming` if it has
    * no others; otherwise all are copies that belong to the caller.
    */
-  absorb(place: Place, incoming: Record): Later<Record> {
+  absorb(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite' = 'overwrite',
+  ): Later<Record> {
     this.peerStamps.observe(incoming.vv);
     return borrowing(incoming, (take) =>
-      this.rows.change(place, 'overwrite', (row, pending, corrupt) => {
+      this.rows.change(place, access, (row, pending, corrupt) => {
         const step = this.#merge(place, { row, pending, corrupt }, take());
         return after(this.#flushes.committed(), () => step);
       }),

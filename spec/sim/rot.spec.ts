@@ -274,3 +274,96 @@ describe('a node that is alone with a corrupt row', () => {
     }
   });
 });
+
+describe('a corrupt row whose only sound copy is away', () => {
+  for (const [add, get] of [
+    ['INCRBY victim', 'GET victim'],
+    ['HINCRBY victim b', 'HGET victim b'],
+  ] as const) {
+    it(`is not replaced by a late hint: ${add}`, async () => {
+      const ring = await new SimRing(1, { nodes: 3 }).found();
+      const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
+      const [stale = 0, sound = 0, bad = 0] = names.map((name) => Number(name.slice(1)) - 1);
+      const stop = (node: number) => ring.time.run(ring.stop(node));
+      const start = async (node: number): Promise<void> => {
+        await ring.time.run(ring.start(node));
+        await ring.time.advance(15_000);
+      };
+      await stop(bad);
+      await runAll(ring, stale, [`${add} 1`]);
+      await ring.time.advance(3000);
+      await stop(stale);
+      await start(bad);
+      expect(await runAll(ring, bad, [`${add} 100`])).to.deep.equal([101]);
+      for (const node of [sound, bad]) await stop(node);
+      flipRow(ring, bad, lastRowOf(ring, bad, key));
+      for (const node of [bad, stale]) await start(node);
+      const [reply] = await runAll(ring, bad, [`${add} 1`]);
+      await start(sound);
+      await ring.time.advance(30_000);
+      expect(await runAll(ring, sound, [get])).to.deep.equal(['101']);
+      expect(reply).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
+      expect((await ring.info(stale)).get('hints_pending')).to.equal('0');
+    });
+  }
+});
+
+describe('a row that is corrupt at two of three owners', () => {
+  for (const [write, read, reply] of [
+    [`SET ${key} 1`, `GET ${key}`, '1'],
+    [`SET ${key} 1`, `INCR ${key}`, 2],
+    [small, `HGET ${key} b`, '2'],
+    [small, `HLEN ${key}`, 2],
+  ] as const) {
+    it(`is repaired from the third, whichever that is: ${read}`, async () => {
+      for (const sound of [0, 1, 2]) {
+        const ring = await new SimRing(sound, { nodes: 3 }).found();
+        await runAll(ring, 0, [write]);
+        await ring.time.advance(300);
+        for (const node of ring.present.filter((one) => one !== sound)) {
+          await ring.time.run(ring.stop(node));
+          flipRow(ring, node, lastRowOf(ring, node, key));
+        }
+        await ring.startAll();
+        await ring.time.advance(15_000);
+        await ring.time.run(ring.stop(sound));
+        await ring.time.advance(1500);
+        const replies = await runAll(ring, (sound + 1) % 3, [read]);
+        expect(replies, `node ${sound}`).to.deep.equal([reply]);
+      }
+    });
+  }
+
+  it('is not said to be missing because the third has never had it', async () => {
+    const ring = await new SimRing(1, {
+      nodes: 3,
+      directives: { 'hint-quota-bytes': '0' },
+    }).found();
+    await ring.time.run(ring.stop(2));
+    await runAll(ring, 0, [`SET ${key} 1`]);
+    for (const node of [0, 1]) {
+      await ring.time.run(ring.stop(node));
+      flipRow(ring, node, lastRowOf(ring, node, key));
+    }
+    await ring.startAll();
+    await ring.time.advance(15_000);
+    expect(await ring.run(0, 'GET', key)).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
+  });
+
+  it('takes a hint once it is repaired', async () => {
+    const ring = await new SimRing(2, { nodes: 3 }).found();
+    await runAll(ring, 0, [`SET ${key} old`]);
+    await ring.time.run(ring.stop(2));
+    await runAll(ring, 0, [`SET ${key} new`]);
+    await ring.time.advance(3000);
+    await ring.time.run(ring.stop(1));
+    for (const node of [1, 2]) flipRow(ring, node, lastRowOf(ring, node, key));
+    await ring.startAll();
+    await ring.time.advance(30_000);
+    for (const node of ring.present) {
+      expect((await ring.info(node)).get('hints_pending')).to.equal('0');
+    }
+    await ring.time.run(ring.stop(0));
+    expect(await runAll(ring, 1, [`GET ${key}`])).to.deep.equal(['new']);
+  });
+});

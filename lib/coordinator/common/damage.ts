@@ -5,6 +5,7 @@
  * has missed a write must not take the answer of such a node for that of a quorum.
  */
 import type { Store } from '../../storage/store.ts';
+import { PeerError } from '../../transport/transport.ts';
 
 export class Damage {
   readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
@@ -37,4 +38,17 @@ export class Damage {
     if (this.isPossible) return true;
     return this.#members.size > 0 && members.some((member) => this.#members.has(member));
   }
+}
+
+/**
+ * How a record is merged that has waited somewhere, as a hint has. It may be older than what a
+ * corrupt row held, so that is left to a repair from a quorum, if there are other owners.
+ */
+export function accessOfLate({ n }: { readonly n: number }): 'change' | 'overwrite' {
+  return n > 1 ? 'change' : 'overwrite';
+}
+
+/** Whether a member has refused because its row is corrupt. */
+export function isCorruptThere(error: unknown): boolean {
+  return error instanceof PeerError && error.message === 'STORE corrupt';
 }

@@ -48,6 +48,15 @@ export class GetCore {
     return this.#answers.filter((answer) => this.#isHere(answer)).length;
   }
 
+  /** Members of which only the version is known. */
+  get lacking(): readonly number[] {
+    return this.#answers.filter((answer) => !this.#isHere(answer)).map(({ member }) => member);
+  }
+
+  has(member: number): boolean {
+    return this.#answers.some((answer) => answer.member === member);
+  }
+
   /** The version that the other nodes most likely have; undefined before the first answer. */
   get version(): Buffer | undefined {
     return this.#answers[0]?.version;
@@ -88,8 +97,8 @@ export class GetCore {
     if (this.#answers.length < this.needed) return waiting;
     const agreed = this.#agreed();
     if (agreed !== undefined) return { kind: 'reached', record: agreed, stale: noMembers };
-    const unknown = this.#answers.filter((answer) => !this.#isHere(answer));
-    if (unknown.length > 0) return { kind: 'fetch', members: unknown.map(({ member }) => member) };
+    const { lacking } = this;
+    if (lacking.length > 0) return { kind: 'fetch', members: lacking };
     const record = this.whole();
     if (record === undefined) return waiting;
     const newest = this.#versionOf(record);

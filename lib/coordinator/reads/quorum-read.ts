@@ -14,7 +14,7 @@ import { StoreError } from '../../base/errors.ts';
 import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { Record } from '../../causal/record.ts';
 import type { Place } from '../../records/place.ts';
-import { PeerError } from '../../transport/transport.ts';
+import { isCorruptThere } from '../common/damage.ts';
 import { timeoutFor } from '../common/deadlines.ts';
 import type { Wait, Waiting } from '../common/delay-line.ts';
 import { type Answer, GetCore, overlappingR } from '../common/get-core.ts';
@@ -70,6 +70,7 @@ export class QuorumRead implements Waiting {
   #recordBytes = 0;
   /** Owners whose own record is damaged. */
   readonly #corrupt: number[] = [];
+  #hasMended = false;
   /** Enough have answered; what is left is to let the others know. */
   #isReached = false;
   #hedgeWait: Wait | undefined;
@@ -241,9 +242,7 @@ export class QuorumRead implements Waiting {
       return;
     }
     if (state.kind === 'fetch') {
-      const members = state.members.filter((member) => !this.#fetched.includes(member));
-      this.#fetched.push(...members);
-      for (const member of members) this.#ask(member, 'whole', emptyBytes);
+      this.#fetch(state.members);
       return;
     }
     this.#askMore();
@@ -251,16 +250,31 @@ export class QuorumRead implements Waiting {
     if (!this.#mend()) this.#fail(this.#core.complete);
   }
 
+  /** False: all of them have been asked for their records before. */
+  #fetch(members: readonly number[]): boolean {
+    const others = members.filter((member) => !this.#fetched.includes(member));
+    this.#fetched.push(...others);
+    for (const member of others) this.#ask(member, 'whole', emptyBytes);
+    return others.length > 0;
+  }
+
   /**
-   * Repairs corrupt records and reads again. No acknowledged write may be missing in the repaired
-   * record, because a sound record counts toward R.
+   * Repairs corrupt records and reads again, once. A sound record counts toward R, so it must hold
+   * every acknowledged write, or all that is left of them at any owner.
    */
   #mend(): boolean {
-    const record = this.#core.whole();
+    if (this.#corrupt.length === 0 || this.#hasMended) return false;
+    const core = this.#core;
+    const isAllLeft = this.#owners.every((one) => this.#corrupt.includes(one) || core.has(one));
+    if (isAllLeft && core.lacking.length > 0) return this.#fetch(core.lacking);
+    const record = core.whole();
+    if (record === undefined) return false;
+    // An owner that has never had the key cannot tell that there is none.
+    if (!this.#knowsAll() && !(isAllLeft && record.vv.length > 0)) return false;
+    this.#hasMended = true;
     const members = this.#corrupt.splice(0);
-    if (record === undefined || members.length === 0 || !this.#knowsAll()) return false;
+    this.#open.push(...members);
     for (const member of members) {
-      this.#open.push(member);
       this.#repair(member, record, () => {
         this.#close(member);
         if (member === this.#parts.ring.self) this.#own(member);
@@ -346,7 +360,3 @@ export function soundCopiesNeeded(
 }
 
 const noMembers: readonly number[] = [];
-
-function isCorruptThere(error: unknown): boolean {
-  return error instanceof PeerError && error.message === 'STORE corrupt';
-}

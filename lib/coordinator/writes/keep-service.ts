@@ -14,6 +14,7 @@ import { compareDots, covered } from '../../causal/version-vector.ts';
 import { winner } from '../../causal/visible.ts';
 import type { Pending } from '../../replica/rows/overlay.ts';
 import { type PeerId, type Request, refusalText } from '../../transport/transport.ts';
+import { accessOfLate } from '../common/damage.ts';
 import { refuseStale } from '../common/heads.ts';
 import type { Parts } from '../common/parts.ts';
 import {
@@ -71,7 +72,9 @@ export class KeepService {
     // be those that came.
     const kept = (flags & replicateFlags.trade) === 0 ? bytes : own(bytes);
     const brought = decodeRecord(kept);
-    const merged = after(replica.absorb(place, brought), (held) =>
+    const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
+    const access = isLate ? accessOfLate(ring) : 'overwrite';
+    const merged = after(replica.absorb(place, brought, access), (held) =>
       encodeHeld(this.#answerTo(brought, held, flags)),
     );
     if ((flags & replicateFlags.synced) === 0) return merged;
