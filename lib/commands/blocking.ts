@@ -6,7 +6,7 @@
  */
 import { RedisError } from '../base/errors.ts';
 import { Deferred, isLater, type Later } from '../base/later.ts';
-import { nullArray, Replies, type Reply } from '../protocol/reply.ts';
+import { nullArray, type Reply } from '../protocol/reply.ts';
 import { argument, double, ownAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { countedKeys } from './command-index.ts';
@@ -62,7 +62,7 @@ export function blocking(command: Blocking): Handler {
     const waitOn = (reply: Reply, ended?: Reply): Later<Reply> => {
       if (!isNothing(reply)) return reply;
       if (ended !== undefined) return ended;
-      if (!call.session.mayWait) return leave(call.session);
+      if (!call.session.mayWait) return call.session.giveUp();
       return waitFor(call, command, command.whileWaiting?.(owned) ?? owned, endAtMs);
     };
     if (!isLater(first)) return waitOn(first);
@@ -146,7 +146,7 @@ async function waitFor(
       if (ended === undefined) await next;
       if (soon) soon.cancel();
     }
-    return session.mayWait ? ended : leave(session);
+    return session.mayWait ? ended : session.giveUp();
   } finally {
     wait.end(taken);
     cancelTimer();
@@ -154,12 +154,6 @@ async function waitFor(
     session.unblock = undefined;
     statistics.blockedClients -= 1;
   }
-}
-
-/** Nothing is answered, and what the client has sent behind the command is not run. */
-function leave(session: Session): Reply {
-  session.closing = true;
-  return new Replies([]);
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Reply } from '../protocol/reply.ts';
+import { Replies, type Reply } from '../protocol/reply.ts';
 import type { ClientSubscriptions } from '../pubsub/channels.ts';
 import type { Parcel, Recipient } from '../units/unit.ts';
 import type { Caching } from './client-caches.ts';
@@ -148,6 +148,12 @@ export class Session implements Recipient {
     this.#leavers ??= new Set();
     this.#leavers.add(run);
     return () => void this.#leavers?.delete(run);
+  }
+
+  /** The reply of a command that may not wait: none, and what was sent behind it is not run. */
+  giveUp(): Reply {
+    this.closing = true;
+    return new Replies([]);
   }
 
   expects(parcel: Parcel): void {

@@ -388,12 +388,16 @@ export class Connection implements Client, TurnTaker, Awaiting {
 
   /**
    * Whether input may be read beyond the limits, because the client may have to finish its pipeline
-   * before it reads.
+   * before it reads, or may leave while it waits: the end of its input comes behind all the rest.
    */
   #mayPile(): boolean {
-    const { authenticated } = this.session;
+    const { authenticated, isPaused } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
-    return this.#hasRoom() && (this.#drained || this.#reader.heldBytes <= inputPauseBytes);
+    const { heldBytes } = this.#reader;
+    const waits = isPaused || this.#isBlocked();
+    // Far from the limit, so that it is not cut off for having waited.
+    if (waits && authenticated && heldBytes < this.#around.limits.queryBytesMax / 2) return true;
+    return this.#hasRoom() && (this.#drained || heldBytes <= inputPauseBytes);
   }
 
   /** Starts nothing more; closes when the replies so far are sent. */

@@ -88,6 +88,15 @@ describe('protocol', () => {
     }
   });
 
+  it('sees a client leave that waits with a long pipeline behind it', async () => {
+    const client = await open();
+    client.send(`BLPOP jobs 0\r\n${`SET behind ${'x'.repeat(100)}\r\n`.repeat(10_000)}`);
+    client.end();
+    await client.readUntilClosed();
+    await other.command('RPUSH', 'jobs', 'job');
+    expect(await other.command('EXISTS', 'jobs', 'behind')).to.equal(1);
+  });
+
   for (const line of ['POST / HTTP/1.1', 'Host: example.com']) {
     it(`closes without an answer at '${line}', and runs nothing behind it`, async () => {
       const client = await open();

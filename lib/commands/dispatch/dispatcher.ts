@@ -215,8 +215,9 @@ export class Dispatcher implements Dispatch {
     if (refusal !== undefined || entry === undefined) return this.#refuse(session, entry, refusal);
     const isNew = sinceMs === undefined;
     if (isNew && this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
-      const owned = ownAll(given);
       // As in Redis, nothing comes of a request whose client has not waited for the end.
+      if (!session.mayWait) return session.giveUp();
+      const owned = ownAll(given);
       session.isPaused = true;
       return this.#pause.over.then(() => {
         session.isPaused = false;

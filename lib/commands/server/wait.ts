@@ -49,6 +49,7 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
       next.follow(ask);
       await next;
       if (isOver || replicasCount() >= wanted) break;
+      if (!session.mayWait) return session.giveUp();
       next = new Deferred();
       const step = isHopeless ? undefined : timers.after(stepMs, () => next.settle(undefined));
       await next;

@@ -305,6 +305,17 @@ describe('CLIENT PAUSE', () => {
     expect(await frame.run(two, 'GET k')).to.equal(null);
   });
 
+  it('holds no request of a client whose input has ended', async () => {
+    const frame = new Frame();
+    const [one, two] = [frame.connect(), frame.connect()];
+    frame.now(two, 'client pause 100 write');
+    one.mayWait = false;
+    const write = frame.start(one, 'SET k v');
+    frame.now(two, 'client unpause');
+    await write;
+    expect([one.closing, await frame.run(two, 'GET k')]).to.deep.equal([true, null]);
+  });
+
   it('WRITE holds an EXEC with a write in it', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];

@@ -194,6 +194,17 @@ describe('WAIT', () => {
     expect(frame.time.pendingTimers).to.equal(0);
   });
 
+  it('does not wait for a client whose input has ended', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    await frame.run(session, 'SET k v');
+    frame.coordinator.held.set('k', 1);
+    session.mayWait = false;
+    void frame.start(session, 'wait 2 0');
+    await new Promise(setImmediate);
+    expect([session.closing, frame.time.pendingTimers]).to.deep.equal([true, 0]);
+  });
+
   it('takes its time for more than there are, but not for ever', async () => {
     const frame = new Frame();
     const session = frame.connect();
