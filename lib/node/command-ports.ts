@@ -35,7 +35,7 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
     const unit = (one: Unit): void => one.revive(db, key);
     const { units } = coordination.operations;
     const head = placeOfStorageKey(storageKey);
-    const again = (): void => replica.elements.noteDoubtful(head);
+    const again = (): void => replica.drafts.lookAgain(head);
     // No client has asked to end the key, so no acknowledged element may be overlooked.
     const { n, r, w } = coordinator.quorum(db);
     const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;

@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { borrowedBytesMax, emptyBytes, mapKey } from '../base/bytes.ts';
-import { after, allOf, Deferred, type Later, nothing } from '../base/later.ts';
+import { after, allOf, Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import { flatOf, foundOf } from '../base/lists.ts';
 import type { Record, Stamp } from '../causal/record.ts';
 import { holdsCollection, withoutFlushed } from '../causal/visible.ts';
@@ -120,6 +120,13 @@ export class Drafts {
     });
   }
 
+  /** Has a key attended to once more, if it does not agree with its elements here. */
+  lookAgain(head: Place): void {
+    this.#elements.noteEmptied(head);
+    const nowMs = this.#ports.system.clock.wallMs();
+    outcomeOf(() => this.together([head], nowMs, (open) => open(head)), nothing, nothing);
+  }
+
   /** As `together` does for its keys, if all that this one needs is in memory. */
   open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
@@ -154,8 +161,8 @@ export class Drafts {
       const atFirst = place.isElement ? undefined : collections.glance(place);
       const draft = new Draft(place, row, current, collections, atFirst);
       // Its last element may have gone at a time when it was not in memory.
-      const isHollow = atFirst?.size === 0 && row !== undefined && draft.collectionShown !== 0;
-      if (isHollow) this.#elements.noteIfHollow(place);
+      const kind = atFirst?.size === 0 && row !== undefined ? draft.collectionShown : 0;
+      if (kind !== 0 && kind !== elementKinds.stream) this.#elements.noteHollow(place);
       return draft;
     }
     // Elements that the unit has flushed itself are gone for it.

@@ -118,6 +118,25 @@ describe('the removal of the last element that an owner knows', () => {
     for (const node of ring.present) expect(await ring.run(node, 'GET', key)).to.equal('text');
   });
 
+  it('ends a key that two sides have emptied, once a command has read it from the disk', async () => {
+    await ring.run(1, 'SADD', key, 'a', 'b');
+    await ring.time.advance(100);
+    const mend = ring.split();
+    await ring.time.advance(3000);
+    expect(await ring.run(0, 'SREM', key, 'a')).to.equal(1);
+    expect(await ring.run(1, 'SREM', key, 'b')).to.equal(1);
+    await ring.time.advance(2000);
+    for (const node of ring.present) ring.crash(node, 'process');
+    mend();
+    await ring.startAll();
+    await ring.time.advance(healedMs);
+    await restartAll();
+    await ring.time.advance(5000);
+    expect(await ring.run(1, 'SCARD', key)).to.equal(0);
+    await ring.time.advance(5000);
+    for (const node of ring.present) expect(await ring.run(node, 'EXISTS', key)).to.equal(0);
+  });
+
   it('soon ends a key with crates that an earlier process has made', async () => {
     await ring.run(1, 'SADD', `{${key}}source`, ...namesOf(1001));
     await ring.run(1, 'COPY', `{${key}}source`, key);

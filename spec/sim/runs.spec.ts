@@ -65,6 +65,11 @@ describe('runs of the simulated ring', () => {
     expect(failures, 'npm run sim -- --only carts --seed 110').to.deep.equal([]);
   });
 
+  it('keep what once broke: a key without elements was forgotten while an owner was away', async () => {
+    const { failures } = await simulateSeed(4_000_140, 'overwrites');
+    expect(failures, 'npm run sim -- --only overwrites --seed 4000140').to.deep.equal([]);
+  });
+
   it('are the same in two processes', async () => {
     const hashes: string[] = [];
     await new Campaign({ first: 42, runs: 1, failuresMax: 1 }).run(({ hash }) => hashes.push(hash));

@@ -104,7 +104,7 @@ export class ElementWatch {
    */
   takeHollow(): readonly Place[] {
     const hollow = [
-      ...[...this.#hollow.values()].filter((head) => this.#isHollow(head)),
+      ...[...this.#hollow.values()].filter((head) => this.#isHollow(head) !== false),
       ...[...this.#contested.values()].filter((head) => this.collections.countOf(head) === 0),
     ];
     this.#hollow.clear();
@@ -115,7 +115,7 @@ export class ElementWatch {
   /** Notes a key that may not agree with its elements. */
   noteDoubtful(head: Place): void {
     this.noteEmptied(head);
-    note(this.#hollow, head);
+    this.noteHollow(head);
   }
 
   /** Notes a key that has lost elements whose rows are still there. */
@@ -123,17 +123,19 @@ export class ElementWatch {
     note(this.#emptied, head);
   }
 
-  /** Notes a key that is there without any element, as far as both are in memory. */
-  noteIfHollow(head: Place): void {
-    if (this.#isHollow(head)) note(this.#hollow, head);
+  /** Notes a key that is there without any element. */
+  noteHollow(head: Place): void {
+    note(this.#hollow, head);
   }
 
-  #isHollow(head: Place): boolean {
+  /** undefined: its elements are not in memory. */
+  #isHollow(head: Place): boolean | undefined {
     const row = this.#shownRow(head);
     if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
     // The reaper removes the elements of an expired key, and then forgets it.
     if (readStanding(row).standing === 'expired') return false;
-    return this.collections.find(head, row)?.of(collectionIn(row)).size === 0;
+    const collection = this.collections.find(head, row);
+    return collection && collection.of(collectionIn(row)).size === 0;
   }
 
   /** Notes a key with crates, some of which may never come to count. */
@@ -213,7 +215,7 @@ export class ElementWatch {
     } else if (isThere || wasThere) this.onElement(place, isThere);
     if (isThere && !wasThere) this.#came(place, row as Buffer);
     const isGone = wasThere && !isThere && !isOfUnit;
-    if (isGone) this.noteIfHollow(headPlaceOf(place));
+    if (isGone && this.#isHollow(headPlaceOf(place))) this.noteHollow(headPlaceOf(place));
   }
 
   #followKey(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
