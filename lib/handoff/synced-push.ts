@@ -4,12 +4,17 @@
  */
 import { after, Deferred } from '../base/later.ts';
 import type { Record } from '../causal/record.ts';
-import { accessOfLate } from '../coordinator/common/damage.ts';
+import { decodeRecord } from '../causal/record-codec.ts';
+import { accessOfLate, isCorruptThere } from '../coordinator/common/damage.ts';
 import { timeoutFor } from '../coordinator/common/deadlines.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
-import { encodeReplicate, replicateFlags } from '../coordinator/common/replicate-messages.ts';
+import {
+  decodeReplicate,
+  encodeReplicate,
+  replicateFlags,
+} from '../coordinator/common/replicate-messages.ts';
 import type { Place } from '../records/place.ts';
 
 /** The time for an answer, because the owners sync their disks first. */
@@ -28,18 +33,29 @@ export function pushSynced(
   const { ring, transport, replica, store } = parts;
   const body = encodeReplicate(writeHead(parts, place), replicateFlags.synced, record);
   const timeoutMs = diskMs + timeoutFor(parts, body.length);
-  return Promise.all(
-    owners.map((owner): PromiseLike<unknown> => {
-      if (owner !== ring.self) {
-        return transport.call(ring.idOf(owner), peerKinds.replicate, body, timeoutMs);
-      }
-      const held = new Deferred<void>();
-      held.follow(() =>
-        after(replica.absorb(place, record, accessOfLate(ring)), () => store.sync()),
-      );
-      return held;
-    }),
-  );
+  const send = (owner: number, bytes: Buffer): PromiseLike<unknown> =>
+    transport.call(ring.idOf(owner), peerKinds.replicate, bytes, timeoutMs);
+  const pushes = owners.map((owner): PromiseLike<unknown> => {
+    if (owner !== ring.self) return send(owner, body);
+    const held = new Deferred<void>();
+    held.follow(() => after(replica.absorb(place, record, accessOfLate(ring)), () => store.sync()));
+    return held;
+  });
+  return Promise.all(pushes).catch(async (error: unknown) => {
+    const areAll = owners.length === allOwnersOf(parts, place.slot).length;
+    if (areAll && isCorruptThere(error) && (await areCorrupt(pushes))) {
+      // This copy is all that is left, so it repairs theirs. The next try finds it there.
+      const last = decodeRecord(decodeReplicate(body).bytes);
+      const repair = encodeReplicate(writeHead(parts, place), 0, last);
+      await Promise.all(owners.map((owner) => send(owner, repair)));
+    }
+    throw error;
+  });
+}
+
+async function areCorrupt(pushes: readonly PromiseLike<unknown>[]): Promise<boolean> {
+  const ends = await Promise.allSettled(pushes);
+  return ends.every((end) => end.status === 'rejected' && isCorruptThere(end.reason));
 }
 
 /** All owners of the slot in the active layouts. */

@@ -367,3 +367,20 @@ describe('a row that is corrupt at two of three owners', () => {
     expect(await runAll(ring, 1, [`GET ${key}`])).to.deep.equal(['new']);
   });
 });
+
+describe('a row that is corrupt at all its owners', () => {
+  it('is replaced by the copy of a node that leaves', async () => {
+    const ring = await new SimRing(1, { nodes: 3 }).found();
+    const owners = async () => `${await ring.run(1, 'DYN.RING', 'OWNERS', key)}`;
+    await runAll(ring, 0, [`SET ${key} 1`]);
+    await ring.time.advance(1000);
+    for (const node of [1, 2]) await restart(ring, node);
+    for (const node of [1, 2]) flipRow(ring, node, lastRowOf(ring, node, key));
+    await ring.run(0, 'DYN.RING', 'LEAVE', 'n1');
+    await ring.until(async () => !(await owners()).includes('n1'), 60_000, 'it owns nothing');
+    expect(await ring.run(1, 'GET', key)).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
+    await ring.time.advance(60_000);
+    expect((await ring.info(0)).get('records')).to.equal('0');
+    expect(await ring.run(1, 'GET', key)).to.equal('1');
+  });
+});
