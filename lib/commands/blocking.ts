@@ -125,6 +125,7 @@ async function waitFor(
   const cancelTimer = atInstant(call, endAtMs, () => end(command.nothing));
   const stays = session.onLeave(() => end(command.nothing));
   session.unblock = end;
+  session.waitsForKey = true;
   statistics.blockedClients += 1;
   let taken: Buffer | undefined;
   try {
@@ -152,6 +153,7 @@ async function waitFor(
     cancelTimer();
     stays();
     session.unblock = undefined;
+    session.waitsForKey = false;
     statistics.blockedClients -= 1;
   }
 }

@@ -60,6 +60,8 @@ export class Session implements Recipient {
 
   /** While a command of it waits for a key, or WAIT for members: ends that with this reply. */
   unblock: ((reply: Reply) => void) | undefined;
+  /** What it waits for is a key, so something may be taken for it. */
+  waitsForKey = false;
   /** While a command of it looks whether it has to wait: it answers this instead of waiting. */
   unblockAhead: ((reply: Reply) => void) | undefined;
 

@@ -391,10 +391,10 @@ export class Connection implements Client, TurnTaker, Awaiting {
    * before it reads, or may leave while it waits: the end of its input comes behind all the rest.
    */
   #mayPile(): boolean {
-    const { authenticated, isPaused } = this.session;
+    const { authenticated, isPaused, waitsForKey } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
     const { heldBytes } = this.#reader;
-    const waits = isPaused || this.#isBlocked();
+    const waits = isPaused || waitsForKey;
     // Far from the limit, so that it is not cut off for having waited.
     if (waits && authenticated && heldBytes < this.#around.limits.queryBytesMax / 2) return true;
     return this.#hasRoom() && (this.#drained || heldBytes <= inputPauseBytes);

@@ -49,7 +49,8 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
       next.follow(ask);
       await next;
       if (isOver || replicasCount() >= wanted) break;
-      if (!session.mayWait) return session.giveUp();
+      // A client that has closed its side gets the answer, if that is sure to come.
+      if (!session.mayWait && timeoutMs === 0) return session.giveUp();
       next = new Deferred();
       const step = isHopeless ? undefined : timers.after(stepMs, () => next.settle(undefined));
       await next;

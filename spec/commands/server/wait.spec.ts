@@ -194,12 +194,16 @@ describe('WAIT', () => {
     expect(frame.time.pendingTimers).to.equal(0);
   });
 
-  it('does not wait for a client whose input has ended', async () => {
+  it('does not wait for ever for a client whose input has ended', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
     frame.coordinator.held.set('k', 1);
     session.mayWait = false;
+    const reply = frame.start(session, 'wait 2 50');
+    await new Promise(setImmediate);
+    await frame.time.advance(100);
+    expect(await reply).to.equal(0);
     void frame.start(session, 'wait 2 0');
     await new Promise(setImmediate);
     expect([session.closing, frame.time.pendingTimers]).to.deep.equal([true, 0]);
