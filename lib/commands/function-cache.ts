@@ -46,7 +46,7 @@ interface Reading {
 }
 
 export class FunctionCache {
-  /** Libraries that a node alone has passed over, until they are written or removed. */
+  /** Libraries that a node alone has passed over when it last read them. */
   readonly corrupt: Set<string> = new Set();
   /** What was read last. */
   #libraries: Libraries = new Map();

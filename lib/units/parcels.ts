@@ -95,7 +95,7 @@ export class Parcels {
     return this.#news.isPending;
   }
 
-  /** Where no other node can lose the answer: it goes back only if the client has gone. */
+  /** Where no other node can lose the answer: it goes back only if its client stops waiting. */
   local(taken: readonly Taken[]): Parcel {
     return {
       label: emptyBytes,
