@@ -84,14 +84,15 @@ export async function beforeWait<T>(
   next: (value: T, ended: Reply | undefined) => Later<Reply>,
 ): Promise<Reply> {
   let ended: Reply | undefined;
-  session.unblockAhead = (reply) => {
+  const end = (reply: Reply): void => {
     ended ??= reply;
   };
+  session.wait = { on: 'look', end };
   let value: T;
   try {
     value = await step;
   } finally {
-    session.unblockAhead = undefined;
+    session.wait = undefined;
   }
   return next(value, ended);
 }
@@ -124,8 +125,7 @@ async function waitFor(
   );
   const cancelTimer = atInstant(call, endAtMs, () => end(command.nothing));
   const stays = session.onLeave(() => end(command.nothing));
-  session.unblock = end;
-  session.waitsForKey = true;
+  session.wait = { on: 'key', end };
   statistics.blockedClients += 1;
   let taken: Buffer | undefined;
   try {
@@ -152,8 +152,7 @@ async function waitFor(
     wait.end(taken);
     cancelTimer();
     stays();
-    session.unblock = undefined;
-    session.waitsForKey = false;
+    session.wait = undefined;
     statistics.blockedClients -= 1;
   }
 }

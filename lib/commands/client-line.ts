@@ -59,7 +59,7 @@ function flagsOf({ clients }: Around, client: Client): string {
     session.isMonitor ? 'O' : '',
     isSubscribed(session) ? 'P' : '',
     session.queue !== undefined ? 'x' : '',
-    session.unblock !== undefined || session.isPaused ? 'b' : '',
+    session.isBlocked || session.isPaused ? 'b' : '',
     session.caching === undefined ? '' : 't',
     listener !== 0 && clients.byId(listener) === undefined ? 'R' : '',
     session.caching?.mode === 'bcast' ? 'B' : '',

@@ -22,6 +22,14 @@ export interface Watched {
   readonly version: string;
 }
 
+/** A command that waits, or may be about to. */
+export interface ClientWait {
+  /** For a key, for members (WAIT), or for its first look, which tells whether it has to wait. */
+  readonly on: 'key' | 'members' | 'look';
+  /** It answers this instead of waiting on. */
+  end(reply: Reply): void;
+}
+
 /**
  * The state of one connection that commands read and change. The server makes one per connection
  * (the simulator one per simulated client) and passes it with every command.
@@ -58,13 +66,7 @@ export class Session implements Recipient {
   /** Run nothing more and close once the replies so far are sent (QUIT, CLIENT KILL of oneself). */
   closing = false;
 
-  /** While a command of it waits for a key, or WAIT for members: ends that with this reply. */
-  unblock: ((reply: Reply) => void) | undefined;
-  /** What it waits for is a key, so something may be taken for it. */
-  waitsForKey = false;
-  /** While a command of it looks whether it has to wait: it answers this instead of waiting. */
-  unblockAhead: ((reply: Reply) => void) | undefined;
-
+  wait: ClientWait | undefined;
   /**
    * False once the client sends nothing more, or the server stops: a command that waits for a key
    * then ends without an answer, as in Redis.
@@ -141,6 +143,11 @@ export class Session implements Recipient {
     return this.#isGone;
   }
 
+  /** A command of it waits, as CLIENT LIST shows. */
+  get isBlocked(): boolean {
+    return this.wait !== undefined && this.wait.on !== 'look';
+  }
+
   /**
    * Calls `run` once the client leaves, or now if it has, for commands that wait and for what lasts
    * as long as the connection. The function returned takes that back.
@@ -183,7 +190,7 @@ export class Session implements Recipient {
    * counts whether its answer is read or not, and the commands behind it have built on it.
    */
   #miss(parcel: Parcel): void {
-    if (this.unblock === undefined && this.unblockAhead === undefined) parcel.confirm();
+    if (this.wait === undefined) parcel.confirm();
     else parcel.giveBack();
   }
 }

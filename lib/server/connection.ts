@@ -201,7 +201,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
 
   /** A command waits for a key: it runs alone, so only messages can be behind its reply. */
   #isBlocked(): boolean {
-    return this.#state === 'open' && this.session.unblock !== undefined;
+    return this.#state === 'open' && this.session.isBlocked;
   }
 
   /** The client waits for an answer, or for messages. */
@@ -256,7 +256,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
   /** Ends the wait of a command for a key. */
   #endWait(): void {
     this.session.mayWait = false;
-    this.session.unblock?.(nullArray);
+    if (this.session.isBlocked) this.session.wait?.end(nullArray);
   }
 
   /** Whether a request may start. Most connections that are woken only have replies to send. */
@@ -391,10 +391,10 @@ export class Connection implements Client, TurnTaker, Awaiting {
    * before it reads, or may leave while it waits: the end of its input comes behind all the rest.
    */
   #mayPile(): boolean {
-    const { authenticated, isPaused, waitsForKey } = this.session;
+    const { authenticated, isPaused, wait } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
     const { heldBytes } = this.#reader;
-    const waits = isPaused || waitsForKey;
+    const waits = isPaused || wait?.on === 'key';
     // Far from the limit, so that it is not cut off for having waited.
     if (waits && authenticated && heldBytes < this.#around.limits.queryBytesMax / 2) return true;
     return this.#hasRoom() && (this.#drained || heldBytes <= inputPauseBytes);

@@ -84,12 +84,12 @@ describe('RESP server', () => {
       onlyClient().pushBehind('came before the client began to wait');
       await settled();
       expect(client.received.length).to.equal(0);
-      onlyClient().session.unblock = () => {};
+      onlyClient().session.wait = { on: 'key', end: () => {} };
       await server.time.advance(sweepPeriodMs);
       expect(await client.nextReplies(1)).to.deep.equal(['came before the client began to wait']);
       onlyClient().pushBehind('came after');
       expect(await client.nextReplies(1)).to.deep.equal(['came after']);
-      onlyClient().session.unblock = undefined;
+      onlyClient().session.wait = undefined;
       onlyClient().pushBehind('last');
       server.dispatch.answer('pop');
       expect(await client.nextReplies(2)).to.deep.equal(['pop', 'last']);
@@ -274,7 +274,7 @@ describe('RESP server', () => {
       client.send('PING\r\nALONE a\r\n');
       await until(() => server.dispatch.isOpen('a'));
       const { session } = onlyClient();
-      session.unblock = () => {};
+      session.wait = { on: 'key', end: () => {} };
       client.end();
       expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n');
       const told: string[] = [];
@@ -730,7 +730,7 @@ describe('RESP server', () => {
       client.send('LATER a\r\n');
       await until(() => server.dispatch.isOpen('a'));
       for (const { session } of server.registry.all()) {
-        session.unblock = () => server.dispatch.answer('a');
+        session.wait = { on: 'key', end: () => server.dispatch.answer('a') };
       }
       await server.server.close();
       expect(await client.readUntilClosed()).to.have.length.above(0);

@@ -70,9 +70,9 @@ function unblock({ ports }: Call, args: readonly Buffer[]): Reply {
     throw new RedisError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
   const client = ports.clients.byId(Number(integer64(id)));
-  const end = client?.session.unblock ?? client?.session.unblockAhead;
-  if (end === undefined) return 0;
-  end(isWord(reason, 'error') ? unblocked : nullArray);
+  const wait = client?.session.wait;
+  if (wait === undefined) return 0;
+  wait.end(isWord(reason, 'error') ? unblocked : nullArray);
   return 1;
 }
 

@@ -16,8 +16,8 @@ const unblocked = new ErrorReply('UNBLOCKED force unblock from blocking operatio
 /** The next node would not know what these wait for, keep in their caches, or want to be shown. */
 export function releaseClients(clients: Pick<Clients, 'all'>): void {
   for (const client of clients.all()) {
-    const { unblock, unblockAhead, caching, isMonitor } = client.session;
-    (unblock ?? unblockAhead)?.(unblocked);
+    const { wait, caching, isMonitor } = client.session;
+    wait?.end(unblocked);
     if (caching !== undefined || isMonitor) client.kill('after-replies');
   }
 }

@@ -33,14 +33,12 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
   let isOver = batched || (timeoutMs === 0 && isHopeless);
   let refusal: ErrorReply | undefined;
   let next = new Deferred<unknown>();
-  const end = () => {
+  const end = (reply?: Reply) => {
+    if (reply instanceof ErrorReply) refusal = reply;
     isOver = true;
     next.settle(undefined);
   };
-  session.unblock = (reply) => {
-    if (reply instanceof ErrorReply) refusal = reply;
-    end();
-  };
+  session.wait = { on: 'members', end };
   const stays = session.onLeave(end);
   const deadline = isOver || timeoutMs === 0 ? undefined : timers.after(timeoutMs, end);
   try {
@@ -57,7 +55,7 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
       step?.cancel();
     }
   } finally {
-    session.unblock = undefined;
+    session.wait = undefined;
     deadline?.cancel();
     stays();
   }

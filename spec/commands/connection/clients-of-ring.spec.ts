@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MemberView } from '../../../lib/commands/ports.ts';
+import type { Reply } from '../../../lib/protocol/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 
 const member = (id: string, state: MemberView['state'] = 'up'): MemberView => ({
@@ -58,7 +59,8 @@ describe('CLIENT over a ring', () => {
     const { home, there, session } = twoNodes();
     const waiting = there.clients[1]?.session;
     const unblocked: unknown[] = [];
-    if (waiting !== undefined) waiting.unblock = (reply) => unblocked.push(plain(reply));
+    const end = (reply: Reply) => void unblocked.push(plain(reply));
+    if (waiting !== undefined) waiting.wait = { on: 'key', end };
     expect(await home.run(session, 'client unblock 2')).to.equal(1);
     expect(await home.run(session, 'client unblock 1')).to.equal(0);
     expect(unblocked).to.deep.equal(['*nil']);
