@@ -410,4 +410,5 @@ compareWithRedis('DUMP and RESTORE', {
       RESTORE a -1 ${v} REPLACE
       GET a`,
   },
+  events: 'An',
 });

@@ -24,8 +24,8 @@ import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { anyElementsOf, replaceByFill, replaceElements } from '../elements.ts';
 import { type Fill, fillAhead, mayFill } from '../filling.ts';
 import { firstArgument } from '../key-positions.ts';
-import type { KeyEvent } from '../notifier.ts';
-import { asUnit } from '../together.ts';
+import { type KeyEvent, keyEvents } from '../notifier.ts';
+import { asUnit, unitOf } from '../together.ts';
 import { contentsOf, elementsFor } from './contents.ts';
 
 const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
@@ -151,7 +151,8 @@ function write(
   if ('type' in value && value.type === 'string') {
     const plain = { kind: 'set', bytes: own(value.bytes), expireAtMs } as const;
     const change = replace ? plain : ({ ...plain, condition: 'nx' } as const);
-    return after(update(call, key, change, call.session.db, [restoreEvent]), ({ applied }) => {
+    const told = [keyEvents.new, restoreEvent];
+    return after(update(call, key, change, call.session.db, told), ({ applied }) => {
       if (!applied) throw new RedisError(busyKey);
       return ok;
     });
@@ -165,6 +166,8 @@ function write(
 }
 
 function restoreElements(call: Call, key: Buffer, value: RdbCollection | Fill): Later<number> {
+  // As in Redis, the key is told of as a new one, also if it replaces another.
+  void unitOf(call).coordinator.update(call.session.db, key, { kind: 'delete' });
   if ('dot' in value) return replaceByFill(call, key, value, restoreEvent);
   const { kind, elements } = elementsFor(call, value);
   return replaceElements(call, key, kind, elements, restoreEvent);
