@@ -7,8 +7,8 @@ import { int64Max, int64Min } from '../updates/integers.ts';
 import { argument, clampedInteger, integer64, isWord } from './arguments.ts';
 import { type Call, drawn } from './command.ts';
 
-/** Elements of one answer. */
-const picksMax = 10_000_000;
+/** Elements of one answer that may repeat: with their scores they take some 400 MB. */
+const picksMax = 2_000_000;
 
 const notWithin = `ERR value is out of range, value must between -${int64Max} and ${int64Max}`;
 

@@ -1,6 +1,9 @@
 /** Every command on sets, with its mistakes and limits. */
+import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
+import { useServer } from '../support/server-process.ts';
+import { transcribe } from '../support/transcript.ts';
 import { line } from './random-dialogue.ts';
 
 const { raw } = String;
@@ -304,3 +307,18 @@ const random = fc.array(
 );
 
 compareWithRedis('Sets', { scenarios, random, events: 'An' });
+
+describe('Picks that may repeat', () => {
+  const server = useServer();
+
+  for (const [fill, pick] of [
+    ['SADD a x', 'SRANDMEMBER a -2000001'],
+    ['HSET b x 1', 'HRANDFIELD b -2000001 WITHVALUES'],
+    ['ZADD c 1 x', 'ZRANDMEMBER c -2000001 WITHSCORES'],
+  ]) {
+    it(`are refused beyond two million: ${pick}`, async () => {
+      const answers = await transcribe(server().port, 2, `${fill}\n${pick}`);
+      expect(answers.at(-1)).to.contain('at most 2000000 can be had at once');
+    });
+  }
+});
