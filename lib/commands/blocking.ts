@@ -134,9 +134,11 @@ async function waitFor(
       next = new Deferred();
       const first = callingKey;
       callingKey = undefined;
+      const calledFor = wasCalled && first !== undefined ? command.keysOf(args)[first] : undefined;
       const reply = await tryFrom(call, command, args, first);
       if (reply !== undefined && !isNothing(reply)) {
-        taken = command.takenFrom?.(reply, args);
+        // A call that has come since the try began, or is on its way, is for another element.
+        if (calledFor && command.takenFrom?.(reply, args)?.equals(calledFor)) taken = calledFor;
         return reply;
       }
       // Of several keys each has been tried by itself, so nothing is left that others could get.

@@ -33,7 +33,7 @@ export interface Wait {
   standAside(): void;
   /** Its try has failed: `again` runs when it is time for the next one. */
   retry(again: () => void): Timer;
-  /** `taken`: the key of which it has taken an element. */
+  /** `taken`: the key of which it has taken the element that it was called for. */
   end(taken?: Buffer): void;
 }
 

@@ -1,5 +1,7 @@
 /** Clients that wait for an element at another node than the first owner of its key. */
 import { expect } from 'chai';
+import { pause } from '../../lib/runtime/ports.ts';
+import { SeededRandom } from './seeded-random.ts';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
@@ -73,6 +75,37 @@ describe('a client that waits for a key', () => {
     });
     expect(sleepers).to.deep.equal([]);
   });
+});
+
+describe('as many elements as workers, which all come within moments at any node', () => {
+  const queues = [
+    ['BLPOP q 0', 'RPUSH q #'],
+    ['BLPOP {q}other q 0', 'RPUSH q #'],
+    ['BZPOPMIN q 0', 'ZADD q 1 #'],
+    [
+      'XREADGROUP GROUP g # COUNT 1 BLOCK 0 STREAMS q >',
+      'XADD q * job #',
+      'XGROUP CREATE q g $ MKSTREAM',
+    ],
+  ] as const;
+  for (const [take, give, first = 'PING'] of queues) {
+    it(`leave none waiting: ${take}`, async () => {
+      const random = new SeededRandom(7);
+      const network = { delayMs: () => 0.1 + random.below(4) ** 2 };
+      const ring = await new SimRing(7, { nodes: 3, network }).found();
+      await ring.run(0, ...first.split(' '));
+      for (let round = 0; round < 150; round += 1) {
+        const answers = [take, take, take, give, give, give].map(async (line, at) => {
+          const node = random.below(3);
+          await pause(ring.time.timers(), random.below(40));
+          await ring.begin(node, ring.session(node), ...line.replace('#', `${at}`).split(' '));
+        });
+        const beganMs = ring.time.nowMs;
+        await ring.time.run(Promise.all(answers));
+        expect(ring.time.nowMs - beganMs, `simulated ms of round ${round}`).to.be.below(1000);
+      }
+    });
+  }
 });
 
 describe('a key of which most owners are down', () => {
