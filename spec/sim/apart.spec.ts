@@ -133,6 +133,10 @@ describe('keys that no node owns all of', () => {
     const fresh = names.map(() => '>');
     expect(await run(...read, ...fresh)).to.deep.equal(there);
     expect(await run(...read, ...fresh)).to.equal('*nil');
+    for (const key of all('log')) await run('XADD', key, '2-1', 'from', key);
+    await run('DEL', `${names[1]}:log`);
+    expect(await run(...read, ...fresh), 'one that is gone hides no others').to.have.length(5);
+    expect(await run(...read, ...fresh)).to.match(/^-NOGROUP/);
   });
 
   it('are popped from, the first one that has something', async () => {

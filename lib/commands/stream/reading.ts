@@ -168,7 +168,6 @@ function reads(forGroup: boolean): Handler {
         if (reply instanceof GroupedReply) found.push(...reply.entries);
       } catch (error) {
         if (!forGroup || found.length === 0) throw error;
-        break;
       }
     }
     return found.length === 0 ? nullArray : new GroupedReply(found);

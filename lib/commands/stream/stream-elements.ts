@@ -84,8 +84,9 @@ export function restOf(name: string, prefix: Prefix): string {
 
 /** The first text behind all that begin with the prefix. */
 export function behind(prefix: Prefix): string {
-  const last = prefix.replace(/\xff+$/, '');
-  return last.slice(0, -1) + String.fromCharCode(last.charCodeAt(last.length - 1) + 1);
+  let last = prefix.length - 1;
+  while (prefix.charCodeAt(last) === 0xff) last -= 1;
+  return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
 /** A text with its length before it. */
