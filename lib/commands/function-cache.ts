@@ -22,6 +22,7 @@ export const functionsDb = 255;
 const freshMs = 10_000;
 /** The code that registers functions may run so long. */
 const loadingMs = 500;
+const loadTimeout = 'ERR Error registering functions: ERR FUNCTION LOAD timeout';
 
 export interface KnownLibrary {
   readonly source: Buffer;
@@ -120,12 +121,10 @@ export class FunctionCache {
 
   async #read(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
     const changes = this.#changes;
-    const known = await this.#named([...this.#names], coordinator, clock);
+    const known = await this.#named([...this.#names], coordinator);
     const isEnough =
       extent === 'known' || known.size === (await coordinator.counts(functionsDb)).keys;
-    const found = isEnough
-      ? known
-      : await this.#named(await searched(coordinator), coordinator, clock);
+    const found = isEnough ? known : await this.#named(await searched(coordinator), coordinator);
     if (changes !== this.#changes) return found;
     if (extent === 'all') this.#names.clear();
     this.#learn(found.keys());
@@ -136,18 +135,16 @@ export class FunctionCache {
   }
 
   /** Those of these names that are there. */
-  async #named(
-    names: readonly string[],
-    coordinator: Coordinator,
-    clock: Clock,
-  ): Promise<Libraries> {
+  async #named(names: readonly string[], coordinator: Coordinator): Promise<Libraries> {
     const found = new Map<string, KnownLibrary>();
     for (const name of names) {
       const shown = await this.#sourceOf(name, coordinator);
       if (shown === undefined) continue;
+      const source = shown.bytes;
       const same = this.#libraries.get(name);
-      const isSame = same?.source.equals(shown.bytes) === true;
-      found.set(name, isSame ? same : compiled(shown.bytes, clock));
+      const isSame = same?.source.equals(source) === true;
+      // It has been loaded in time once, and does the same again, however busy this node is.
+      found.set(name, isSame ? same : { source, library: loadLibrary(source, nothing) });
     }
     return found;
   }
@@ -196,7 +193,7 @@ async function searched(coordinator: Coordinator): Promise<readonly string[]> {
 export function compiled(source: Buffer, clock: Clock): KnownLibrary {
   const endAtMs = clock.monotonicMs() + loadingMs;
   const checkpoint = (): void => {
-    if (clock.monotonicMs() > endAtMs) throw new RedisError('ERR FUNCTION LOAD timeout');
+    if (clock.monotonicMs() > endAtMs) throw new RedisError(loadTimeout);
   };
   return { source, library: loadLibrary(source, checkpoint) };
 }

@@ -47,6 +47,16 @@ describe('the function libraries that a node knows', () => {
     expect([await names(), ring.searches]).to.deep.equal([['c'], 2]);
   });
 
+  it('are read however long that takes', async () => {
+    const source =
+      "#!lua name=a\nfor i = 1, 1e6 do end redis.register_function('a', function() end)";
+    const value = { kind: 'set', bytes: Buffer.from(source), expireAtMs: 0 } as const;
+    await ring.update(functionsDb, Buffer.from('a'), value);
+    let looks = 0;
+    const hurried = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => 1000 * looks++ };
+    expect([...(await functions.read(ring, hurried)).keys()]).to.deep.equal(['a']);
+  });
+
   it('are not searched for by a call of a known function, whatever the ring counts', async () => {
     await store('a', '1');
     await store('b', '1');
