@@ -110,13 +110,11 @@ function flagsOf(given: Value): ReadonlySet<ScriptFlag> {
       'flags argument to redis.register_function must be a table representing function flags',
     );
   }
-  const names = given.list.slice(0, given.length);
-  return new Set(
-    names.map((name) => {
-      const text = typeof name === 'string' ? name.toLowerCase() : '';
-      return scriptFlags.find((flag) => flag === text) ?? refuse('unknown flag given');
-    }),
-  );
+  const flags = given.list.slice(0, given.length).map((name) => {
+    const text = typeof name === 'string' ? name.toLowerCase() : '';
+    return scriptFlags.find((flag) => flag === text) ?? refuse('unknown flag given');
+  });
+  return new Set(scriptFlags.filter((flag) => flags.includes(flag)));
 }
 
 /** Commands are there when the functions run, not before. */
@@ -173,8 +171,9 @@ class LoadedLibrary implements FunctionLibrary {
   run(name: string, run: ScriptRun): ScriptReply {
     const keys = Table.filled(fromBytes(run.keys));
     const argv = Table.filled(fromBytes(run.argv));
-    return evaluate(this.#compiled.chunk, name, run, () => {
-      const called = this.#register(this.functions.get(name)?.name).get(name);
+    const spelled = this.functions.get(name)?.name;
+    return evaluate(this.#compiled.chunk, spelled ?? name, run, () => {
+      const called = this.#register(spelled).get(name);
       if (called === undefined) throw new Error(`the library has no function ${name}`);
       return called.callback(keys, argv);
     });

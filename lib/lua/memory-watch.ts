@@ -19,7 +19,10 @@ export class MemoryWatch {
 
   isTooMuch(): boolean {
     this.#questions += 1;
-    if (this.#questions % questionsPerLook !== 1) return false;
+    return this.#questions % questionsPerLook === 1 && this.isTooMuchNow();
+  }
+
+  isTooMuchNow(): boolean {
     const used = this.#usedBytes();
     this.#leastBytes = Math.min(this.#leastBytes, used);
     return used - this.#leastBytes > scriptBytesMax;

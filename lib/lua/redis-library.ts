@@ -6,9 +6,9 @@ import { stringArgument } from './library/arguments.ts';
 import { tagged, toValue, utf8Of } from './replies.ts';
 import { session } from './session.ts';
 import { sha1 } from './sha1.ts';
-import { fail, LuaError } from './values/failure.ts';
+import { failMemory, LuaError } from './values/failure.ts';
 import { bytesFrom, sharedBytesFrom } from './values/latin1.ts';
-import { machine, spendBytes, stringBytesMax } from './values/machine.ts';
+import { machine, spendBytes, step, stringBytesMax } from './values/machine.ts';
 import { isText, toNumber } from './values/numbers.ts';
 import type { Table } from './values/table.ts';
 import { none, type Results, type Value } from './values/value.ts';
@@ -58,7 +58,10 @@ function isError(reply: CommandReply): boolean {
 
 /** An error begins with a code: its first word, or ERR if it has one word alone. */
 function errorText(message: string): string {
-  const text = message.replace(/^-/, '').replace(/[\r\n]+$/, '');
+  spendBytes(message.length);
+  let end = message.length;
+  for (; message[end - 1] === '\r' || message[end - 1] === '\n'; step()) end -= 1;
+  const text = message.slice(message.startsWith('-') ? 1 : 0, end);
   return text.includes(' ') ? text : `ERR ${text}`;
 }
 
@@ -74,9 +77,10 @@ function log(...args: Value[]): Results {
   if (level === undefined) return refuse('First argument must be a number (log level).');
   if (level < 0 || level >= 4) refuse('Invalid debug level.');
   const parts = args.slice(1).flatMap((part) => (isText(part) ? [stringArgument(part, 2)] : []));
-  if (parts.reduce((sum, { length }) => sum + length, 0) > stringBytesMax)
-    fail('not enough memory');
-  session().run.log?.(Math.trunc(level), utf8Of(parts.join(' ')));
+  if (parts.reduce((sum, { length }) => sum + length, 0) > stringBytesMax) failMemory();
+  const message = parts.join(' ');
+  spendBytes(8 * message.length);
+  session().run.log?.(Math.trunc(level), utf8Of(message));
   return none;
 }
 

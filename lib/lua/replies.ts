@@ -2,10 +2,12 @@
 import { isBytes } from '../base/bytes.ts';
 import { decimalText, doubleText } from '../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
+import { untilZero } from './library/patterns.ts';
+import { replacedAll } from './library/replacing.ts';
 import { enter, leave } from './values/call.ts';
 import { LuaError } from './values/failure.ts';
 import { bytesFrom, textFrom } from './values/latin1.ts';
-import { spendBytes, step, stringBytesMax } from './values/machine.ts';
+import { spend, spendBytes, step, stringBytesMax } from './values/machine.ts';
 import { Table } from './values/table.ts';
 import { pairsOf } from './values/traversal.ts';
 import type { Value } from './values/value.ts';
@@ -138,6 +140,11 @@ export class ReplyMaker {
     }
   }
 
+  /** As C has it, up to a zero. */
+  #line(text: string): string {
+    return this.#bulk(untilZero(text)).toString();
+  }
+
   #bulk(text: string): Buffer {
     this.#bytes += text.length;
     if (this.#bytes > replyBytesMax) throw new LuaError('the reply is too large', undefined);
@@ -158,15 +165,16 @@ export class ReplyMaker {
     let count = 0;
     while (table.get(count + 1) !== undefined) count += 1;
     const items = new Array<ScriptReply>(count);
+    spend(count);
     for (let at = 0; at < count; at += 1) items[at] = this.make(table.get(at + 1));
     return items;
   }
 
   #special(table: Table): ScriptReply | undefined {
     const error = table.field('err');
-    if (typeof error === 'string') return errorOf(table, utf8Of(error));
+    if (typeof error === 'string') return errorOf(table, this.#line(error));
     const status = table.field('ok');
-    if (typeof status === 'string') return { kind: 'simple', text: utf8Of(status) };
+    if (typeof status === 'string') return { kind: 'simple', text: this.#line(status) };
     const double = table.field('double');
     if (typeof double === 'number') return { kind: 'double', value: double };
     const map = table.field('map');
@@ -176,10 +184,11 @@ export class ReplyMaker {
       return { kind: 'set', items: this.#entries(set).map(([key]) => key) };
     }
     const digits = table.field('big_number');
-    if (typeof digits === 'string') return this.#bulk(digits);
+    if (typeof digits === 'string') return this.#bulk(replacedAll(digits, /[\r\n]/g, () => ' '));
     const text = table.field('verbatim_string');
     const string = text instanceof Table && text.field('format') ? text.field('string') : undefined;
-    return typeof string === 'string' ? { kind: 'verbatim', text: utf8Of(string) } : undefined;
+    if (typeof string !== 'string') return undefined;
+    return { kind: 'verbatim', text: this.#bulk(string).toString() };
   }
 
   #entries(table: Table): [ScriptReply, ScriptReply][] {

@@ -35,7 +35,8 @@ export function evaluate(
     const error = caught(thrown);
     const place = error.origin === undefined ? '' : ` script: ${name}, on ${error.origin}.`;
     const text = utf8Of(messageOf(error)) + place;
-    if (typeof error.value === 'string' && exhausted.test(error.value)) run.exhausted?.(text);
+    const mayBeLimit = machine.wasExhausted && typeof error.value === 'string';
+    if (mayBeLimit && exhausted.test(error.value)) run.exhausted?.(text);
     return errorOf(error.value, text);
   }
 }

@@ -85,10 +85,29 @@ const endless = [
   'local t = {} for i = 1, 1e5 do t[i] = i * 7919 % 100003 end table.sort(t)',
   `cjson.decode('"' .. ('\\\\n'):rep(5e5) .. '"')`,
   `cjson.encode(('"'):rep(1e6))`,
+  "return (('a\\200'):rep(3e5)):upper()",
+  "return ('%q'):format(('\\n'):rep(1e6))",
+  "return redis.error_reply(('\\n'):rep(1e6))",
+  "return ('a'):rep(1e5):find('(a*)%1b')",
+  "return ('a'):rep(1e4):find('[' .. ('b'):rep(1e4) .. 'a]*c')",
+  "return ('a'):rep(4e6):find(('a'):rep(1e5) .. 'b' .. ('a'):rep(1e5), 1, true)",
+  "return ('a'):rep(1e4):gsub('(x?)', ('%1'):rep(1e4))",
   'coroutine.wrap(function() while true do end end)()',
   'while true do coroutine.create(function() end) end',
   'while true do coroutine.resume(coroutine.create(function() while true do end end)) end',
   'local f = coroutine.wrap(function() while true do coroutine.yield() end end) while true do f() end',
+];
+
+/** Each goes through a megabyte, so a hundred of them must ask the host. */
+const onLongStrings = [
+  'redis.log(0, s)',
+  'redis.error_reply(s)',
+  'tonumber(s, 36)',
+  'rawequal(s, r)',
+  "('x'):find(s)",
+  "('x'):match(s)",
+  "('x'):gsub('y', s)",
+  "pcall(struct.unpack, 's', s)",
 ];
 
 const hungry = [
@@ -148,6 +167,29 @@ describe('the limits of scripts', () => {
   for (const source of endless) {
     it(`ends ${source.slice(0, 80)}`, () => expect(outcomeOf(source)).to.equal('halted'));
   }
+
+  for (const use of onLongStrings) {
+    it(`takes fuel for the bytes in ${use}`, () => {
+      const source = `${long} local r = s:sub(2) .. 'x' for i = 1, 100 do local _ = ${use} end`;
+      expect(outcomeOf(source)).to.equal('halted');
+    });
+  }
+
+  it('counts the lines of a reply among its bytes', () => {
+    const source = `${long} local t = {} for i = 1, 300 do t[i] = {ok = s} end return t`;
+    expect(runHere(source)).to.have.property('text').that.includes('the reply is too large');
+  });
+
+  it('reads a long text that is nearly a number in one pass', () => {
+    const source =
+      "local s = ('1'):rep(1e6) return tonumber(s .. 'x') or tonumber('0x' .. s .. 'x')";
+    expect(runHere(source)).to.equal(null);
+  });
+
+  it('does not compile a source that would take seconds', () => {
+    expect(() => runHere(';'.repeat(2 ** 23 + 1))).to.throw(/more than 8388608 bytes/);
+    expect(() => runHere(`return {${'1,'.repeat(5e5)}}`)).to.throw(/more than 1000000 tokens/);
+  });
 
   for (const source of hungry) {
     it(`gives no more memory than there is to ${source.slice(0, 60)}`, () => {

@@ -1462,7 +1462,19 @@ export const scenarios: { readonly [title: string]: string } = {
     SCRIPT FLUSH
     EVALSHA 1fa00e76656cc152ad327c13fe365858fd7be306 0
     FUNCTION FLUSH
-    EXEC`,
+    EXEC
+    MULTI
+    EVAL "return 42" 0
+    SCRIPT FLUSH
+    KEYS none
+    EXEC
+    EVALSHA 1fa00e76656cc152ad327c13fe365858fd7be306 0`,
+  'the names and flags of functions, and lines with a zero': raw`
+    FUNCTION LOAD REPLACE "#!lua name=lib\nredis.register_function{function_name='Fails', flags={'allow-stale', 'no-writes'}, callback=function() error('no') end}"
+    FCALL fails 0
+    FUNCTION LIST
+    FUNCTION FLUSH
+    EVAL "return {{ok='a\\0b'}, {err='c\\0d'}}" 0`,
   'function libraries that a transaction changes': raw`
     MULTI
     FUNCTION LOAD "#!lua name=lib\nredis.register_function('one', function() return 1 end)"

@@ -154,6 +154,22 @@ describe('units of work over a ring', () => {
     expect(await client.exists('greedy')).to.equal(0);
     expect(await run(`${deep} pcall(f) error('another')`)).to.match(/another/);
     expect(await client.get('greedy')).to.equal('1');
+    expect(await run("error('stack overflow')")).to.match(/stack overflow/);
+    expect(await client.get('greedy'), 'its own error with these words').to.equal('2');
+  });
+
+  it('end with nothing done if they keep asking what makes them run again', async () => {
+    const limit = (ms: number) =>
+      Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
+    await limit(200);
+    const answers: unknown[] = [];
+    for (const request of ["'keys', 'none'", "'scan', 0, 'match', 'none'", "'dbsize'"]) {
+      const source = `redis.call('set', KEYS[1], 1) while true do redis.call(${request}) end`;
+      answers.push(await clientAt(0).eval(source, 1, 'asking').catch(String));
+    }
+    await limit(5000);
+    for (const answer of answers) expect(answer).to.match(/ran for more than 200 ms/);
+    expect(await clientAt(0).exists('asking')).to.equal(0);
   });
 
   it('publish nothing if they are ended inside a transaction', async () => {

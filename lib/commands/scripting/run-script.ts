@@ -27,6 +27,7 @@ import { isCluster, type Ports } from '../ports.ts';
 import type { SeenContexts } from '../seen-contexts.ts';
 import { Session } from '../session.ts';
 import { runInside, unitOf, within } from '../together.ts';
+import { ScriptWaits } from './script-waits.ts';
 
 /** What is run: a script of EVAL, or a function of a library. */
 export interface Runnable {
@@ -98,6 +99,7 @@ class Run implements ScriptRun {
   #soundMs = 0;
   #checkpointsLeft = 0;
   #memory: MemoryWatch | undefined;
+  #loggedBytes = 0;
 
   constructor(
     call: Call,
@@ -130,9 +132,27 @@ class Run implements ScriptRun {
       this.#refusalOfNode(entry);
     if (refusal !== undefined) return this.#refused(refusal);
     unitOf(this.#call).asksFor(args);
-    const reply = runInside(this.#call, entry, args) as CommandReply;
+    const reply =
+      entry.row.keys === undefined ? this.#runKeyless(entry, args) : this.#run(entry, args);
     if (this.#call.session.turnAtMs > this.#lookAtMs) this.#afterLongCommands();
     return reply;
+  }
+
+  #run(entry: CommandEntry, args: readonly Buffer[]): CommandReply {
+    return runInside(this.#call, entry, args) as CommandReply;
+  }
+
+  #runKeyless(entry: CommandEntry, args: readonly Buffer[]): CommandReply {
+    try {
+      return this.#run(entry, args);
+    } catch (error) {
+      const unit = unitOf(this.#call);
+      if (error !== notHere || unit.isVoid) throw error;
+      const waits = unit.keep('waits', () => new ScriptWaits(this.#startedAtMs));
+      waits.add(args);
+      if (waits.seemEndless) this.#endAfter(thresholdMs(this.#call.ports), waits.sinceMs);
+      throw error;
+    }
   }
 
   /**
@@ -148,6 +168,7 @@ class Run implements ScriptRun {
     if (!unit.isVoid) this.#soundMs = tookMs;
     // A void run only learns which keys it needs, and must not take the whole time as well.
     else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
+    if (this.#watch().isTooMuchNow()) throw new RedisError(tooMuchMemory);
     this.#endAfter(thresholdMs(ports));
   }
 
@@ -183,17 +204,17 @@ class Run implements ScriptRun {
     this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notHere;
     unit?.goesOn();
-    this.#memory ??= new MemoryWatch(() => ports.process().usedMemoryBytes);
-    if (this.#memory.isTooMuch()) {
-      throw new RedisError(
-        'ERR the script took more than 1 GB of memory: it was ended, and has changed nothing',
-      );
-    }
+    if (this.#watch().isTooMuch()) throw new RedisError(tooMuchMemory);
     this.#endAfter(timeLimitMs(ports));
   }
 
-  #endAfter(limitMs: number): void {
-    if (this.#call.ports.system.clock.monotonicMs() < this.#startedAtMs + limitMs) return;
+  #watch(): MemoryWatch {
+    this.#memory ??= new MemoryWatch(() => this.#call.ports.process().usedMemoryBytes);
+    return this.#memory;
+  }
+
+  #endAfter(limitMs: number, sinceMs: number = this.#startedAtMs): void {
+    if (this.#call.ports.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
       `ERR the script ran for more than ${limitMs} ms: it was ended, and has changed nothing`,
     );
@@ -205,12 +226,23 @@ class Run implements ScriptRun {
 
   log(level: number, message: string): void {
     const { log } = this.#call.ports.system;
-    const write = (): void => log[logLevels[level] ?? 'notice'](message, { by: 'a script' });
+    if (this.#loggedBytes > logBytesMax) return;
+    this.#loggedBytes += bytesPerLogLine + message.length;
+    const line = this.#loggedBytes > logBytesMax ? logIsFull : message;
+    const write = (): void => log[logLevels[level] ?? 'notice'](line, { by: 'a script' });
     unitOf(this.#call).unlessVoid(write);
   }
 }
 
 const seedsMax = 2 ** 31;
+
+const tooMuchMemory =
+  'ERR the script took more than 1 GB of memory: it was ended, and has changed nothing';
+
+/** What a run may log. The lines wait for its end, and are written while nothing else runs. */
+const logBytesMax = 4 * 1024 * 1024;
+const bytesPerLogLine = 100;
+const logIsFull = 'a script logs too much: the rest is left out';
 
 /** A node of a ring that is silent for longer is taken for down by the others. */
 const timeInRingMaxMs = 500;

@@ -9,6 +9,7 @@ import type { Call, Command, Handler } from '../command.ts';
 import { helpSubcommand } from '../help.ts';
 import type { KnownScript } from '../script-cache.ts';
 import { inLine } from '../script-line.ts';
+import { unitOf } from '../together.ts';
 import { kill, runScript, scriptArguments } from './run-script.ts';
 
 const noScript = 'NOSCRIPT No matching script. Please use EVAL.';
@@ -19,7 +20,10 @@ const apart = refusingApart(keysOf, noOwnerOfAll('script'));
 
 function bySource(isReadOnly: boolean): Handler {
   return (call, args) => {
-    const script = call.scripts.take(argument(args, 1), 'evaluated');
+    // Once: a SCRIPT FLUSH behind it in the same transaction is not repeated either.
+    const script = unitOf(call).keep('source', () =>
+      call.scripts.take(argument(args, 1), 'evaluated'),
+    );
     return runScript(call, script, scriptArguments(args, isReadOnly));
   };
 }

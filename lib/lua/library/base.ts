@@ -2,9 +2,9 @@
 import { single } from '../compiler/constants.ts';
 import { invoke, metamethod, metatableOf } from '../values/call.ts';
 import { caught, fail, failArgument, LuaError } from '../values/failure.ts';
-import { machine, spend } from '../values/machine.ts';
+import { machine, spend, step } from '../values/machine.ts';
 import { isText, numberText, textOf, toNumber } from '../values/numbers.ts';
-import { failSealed, index } from '../values/operators.ts';
+import { equal, failSealed, index } from '../values/operators.ts';
 import { Table } from '../values/table.ts';
 import { next } from '../values/traversal.ts';
 import {
@@ -128,12 +128,14 @@ const digits = '0123456789abcdefghijklmnopqrstuvwxyz';
 
 /** As strtoul reads it: a sign, for 16 also 0x, and digits of that base, around which is space. */
 function numberInBase(text: string, base: number): number | undefined {
+  spend(text.length);
   const [, sign, body = ''] = /^[ \t-\r]*([+-]?)(\w+)[ \t-\r]*$/.exec(text) ?? [];
   const rest = base === 16 ? body.replace(/^0x(?=.)/i, '') : body;
   let value = rest === '' ? undefined : 0;
   for (const char of rest.toLowerCase()) {
     const digit = digits.indexOf(char);
     if (value === undefined || digit < 0 || digit >= base) return undefined;
+    step();
     value = value * base + digit;
   }
   if (value === undefined) return undefined;
@@ -205,7 +207,8 @@ export const base = {
     },
     rawequal: (...args: Value[]) => {
       requireArgument(args, 2);
-      return args[0] === args[1];
+      const [a, b] = args;
+      return typeof a === 'string' ? equal(a, b) : a === b;
     },
     collectgarbage: (option: Value) => (option === 'count' ? memoryInUse : 0),
     gcinfo: () => memoryInUse,

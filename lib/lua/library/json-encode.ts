@@ -1,13 +1,14 @@
 /** cjson.encode */
 import { infiniteText } from '../../base/double-text.ts';
 import { enter, leave } from '../values/call.ts';
-import { fail, failArgument } from '../values/failure.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import { general } from '../values/numbers.ts';
 import { Table } from '../values/table.ts';
 import { pairsOf } from '../values/traversal.ts';
 import { typeName, Userdata, type Value } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
+import { replacedAll } from './replacing.ts';
 
 const escapes: { readonly [char: string]: string } = {
   '\b': '\\b',
@@ -24,20 +25,12 @@ const special = /[^ !#-.0-[\]-~\x80-\xff]/;
 const allSpecial = new RegExp(special, 'g');
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
-/** V8 finds all matches in a text before it replaces the first. */
-const sliceBytes = 64 * 1024;
 
 function quoted(text: string): string {
-  if (!special.test(text)) return `"${text}"`;
-  let escaped = '';
-  for (let at = 0; at < text.length; at += sliceBytes) {
-    escaped += text.slice(at, at + sliceBytes).replace(allSpecial, escapeOf);
-  }
-  return `"${escaped}"`;
+  return `"${special.test(text) ? replacedAll(text, allSpecial, escapeOf) : text}"`;
 }
 
 function escapeOf(char: string): string {
-  spend(stepsPerValue);
   return escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
@@ -61,7 +54,7 @@ class JsonEncoder {
 
   #counted(text: string): string {
     this.#length += text.length;
-    if (this.#length > stringBytesMax) fail('not enough memory');
+    if (this.#length > stringBytesMax) failMemory();
     spendBytes(4 * text.length);
     return text;
   }

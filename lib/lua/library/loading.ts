@@ -2,7 +2,7 @@
 import { compile } from '../compiler/compile.ts';
 import { SyntaxFault } from '../syntax/lexer.ts';
 import { invoke } from '../values/call.ts';
-import { LuaError } from '../values/failure.ts';
+import { exhausted, LuaError, noMemory } from '../values/failure.ts';
 import { machine, spend, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import type { Table } from '../values/table.ts';
@@ -16,7 +16,6 @@ const stepsPerByte = 30;
 /** `globals`: what the source will see. */
 export function loadingFunctions(globals: () => Table) {
   function load(source: string, name: string): Results {
-    spend(stepsPerSource + stepsPerByte * source.length);
     try {
       const pauses = machine.chunks.some((known) => known.pauses);
       const { chunk, main } = compile(source, name, globals(), { pauses });
@@ -25,6 +24,8 @@ export function loadingFunctions(globals: () => Table) {
     } catch (error) {
       if (error instanceof SyntaxFault) return [undefined, error.message];
       throw error;
+    } finally {
+      spend(stepsPerSource + stepsPerByte * source.length);
     }
   }
   return {
@@ -49,6 +50,6 @@ function allOf(read: LuaFunction): Results {
     if (piece === undefined || piece === '') return source;
     if (!isText(piece)) return [undefined, 'reader function must return a string'];
     source += textOf(piece);
-    if (source.length > stringBytesMax) throw new LuaError('not enough memory');
+    if (source.length > stringBytesMax) throw new LuaError(exhausted(noMemory));
   }
 }

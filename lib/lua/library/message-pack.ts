@@ -1,7 +1,7 @@
 /** The library `cmsgpack`. */
 import { single } from '../compiler/constants.ts';
 import { enter, leave } from '../values/call.ts';
-import { fail, failArgument } from '../values/failure.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, step, stringBytesMax } from '../values/machine.ts';
 import { made } from '../values/operators.ts';
 import { Table } from '../values/table.ts';
@@ -94,7 +94,7 @@ function packTable(table: Table, level: number): string {
     }
     bytes = packLength(entries, 0x80, 15, mapMarks) + bytes;
   }
-  if (bytes.length > stringBytesMax) fail('not enough memory');
+  if (bytes.length > stringBytesMax) failMemory();
   return bytes;
 }
 

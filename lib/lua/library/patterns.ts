@@ -4,7 +4,7 @@
  */
 import { overflow } from '../values/call.ts';
 import { fail } from '../values/failure.ts';
-import { depthMax, machine, refuel, spend } from '../values/machine.ts';
+import { depthMax, machine, refuel, spend, spendBytes, step } from '../values/machine.ts';
 import type { Results, Value } from '../values/value.ts';
 import { isDigit, isInClass } from './character-classes.ts';
 
@@ -12,6 +12,7 @@ const [percent, opening, closing, caret, dollar, dot, bracket, bracketEnd] = cod
 const [star, plus, minus, question, letterB, letterF] = codes('*+-?bf');
 const capturesMax = 32;
 const wordsPerLevel = 40;
+const setCharsPerStep = 8;
 /** Lengths of captures that have none. */
 const unclosed = -1;
 const isPosition = -2;
@@ -22,6 +23,7 @@ function codes(text: string): number[] {
 
 /** A pattern ends at a zero, as strings in C do. */
 export function untilZero(pattern: string): string {
+  spendBytes(pattern.length);
   const zeroAt = pattern.indexOf('\0');
   return zeroAt < 0 ? pattern : pattern.slice(0, zeroAt);
 }
@@ -150,6 +152,7 @@ export class Matcher {
     if (length === undefined || length === unclosed) return fail('invalid capture index');
     if (length === isPosition) return -1;
     const start = this.#starts[number] ?? 0;
+    spendBytes(length);
     const captured = this.text.slice(start, start + length);
     return this.text.startsWith(captured, place) ? place + captured.length : -1;
   }
@@ -186,8 +189,7 @@ export class Matcher {
   /** As many as there are, then fewer. */
   #most(place: number, item: number, end: number, atLeastOne: boolean): number {
     let count = 0;
-    while (this.#matchesItem(place + count, item, end)) count += 1;
-    spend(count);
+    for (; this.#matchesItem(place + count, item, end); step()) count += 1;
     for (; count >= (atLeastOne ? 1 : 0); count -= 1) {
       const found = this.#match(place + count, end + 1);
       if (found >= 0) return found;
@@ -218,6 +220,7 @@ export class Matcher {
       if (at >= pattern.length) fail("malformed pattern (missing ']')");
       at += pattern.charCodeAt(at) === percent && at + 1 < pattern.length ? 2 : 1;
     } while (pattern.charCodeAt(at) !== bracketEnd);
+    spend((at - item) / setCharsPerStep);
     return at + 1;
   }
 
@@ -235,6 +238,7 @@ export class Matcher {
     const pattern = this.#pattern;
     const isOpposite = pattern.charCodeAt(item + 1) === caret;
     const last = end - 1;
+    spend((last - item) / setCharsPerStep);
     for (let at = isOpposite ? item + 2 : item + 1; at < last; at += 1) {
       const member = pattern.charCodeAt(at);
       if (member === percent) {

@@ -1,6 +1,6 @@
 /** The library `struct`: values to bytes and back, by a format as `>I2s`. */
 import { single } from '../compiler/constants.ts';
-import { fail, failArgument } from '../values/failure.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { bytesFrom, textFrom } from '../values/latin1.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import type { Results, Value } from '../values/value.ts';
@@ -38,6 +38,7 @@ const control: Item = { option: '', size: 0, isLittle: true, alignment: 1 };
 
 function* itemsOf(format: string): Generator<Item> {
   let isLittle = true;
+  spendBytes(format.length);
   let alignment = 1;
   for (const [, counted, digits = '', other = ''] of format.matchAll(/([cIi!])(\d*)|(.)/gs)) {
     spend(stepsPerItem);
@@ -95,7 +96,7 @@ function pack(format: Value, ...values: Value[]): string {
     if (item.option !== 'x') number += 1;
     bytes += '\0'.repeat(gapAt(bytes.length, item)) + part;
     spendBytes(part.length);
-    if (bytes.length > stringBytesMax) fail('not enough memory');
+    if (bytes.length > stringBytesMax) failMemory();
   }
   return bytes;
 }
@@ -123,6 +124,7 @@ function unpack(format: Value, data: Value, position: Value): Results {
     const size = option === 'c' && item.size === 0 ? sizeBefore(found) : item.size;
     requireBytes(bytes, place, size);
     const end = option === 's' ? bytes.indexOf('\0', place) : place + size;
+    spendBytes((end < 0 ? bytes.length : end) - place);
     if (end < 0) fail('unfinished string in data');
     const part = bytes.slice(place, end);
     if (option === 'c' || option === 's') found.push(part);

@@ -1,7 +1,7 @@
 /** The library `table`. */
 import { single } from '../compiler/constants.ts';
 import { invoke } from '../values/call.ts';
-import { fail } from '../values/failure.ts';
+import { fail, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, step, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import type { Table } from '../values/table.ts';
@@ -32,7 +32,7 @@ function concat(list: Value, separator: Value, from: Value, to: Value): string {
     }
     joined += at === start ? textOf(value) : between + textOf(value);
     step();
-    if (joined.length > stringBytesMax) fail('not enough memory');
+    if (joined.length > stringBytesMax) failMemory();
   }
   spendBytes(joined.length);
   return joined;

@@ -1,10 +1,11 @@
 /** string.format: what C's printf makes of a directive and one argument. */
 import { exponential, infiniteText } from '../../base/double-text.ts';
-import { fail, failArgument } from '../values/failure.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import { fixed, general } from '../values/numbers.ts';
 import type { Value } from '../values/value.ts';
 import { integerOf, numberArgument, stringArgument, unsignedOf } from './arguments.ts';
+import { replacedAll } from './replacing.ts';
 
 interface Directive {
   readonly flags: string;
@@ -55,7 +56,7 @@ const escapes: { readonly [char: string]: string } = { '\r': '\\r', '\0': '\\000
 const source: Writer = (_, value, number) => {
   const whole = stringArgument(value, number);
   spendBytes(whole.length);
-  return `"${whole.replace(/["\\\n\r\0]/g, (char) => escapes[char] ?? `\\${char}`)}"`;
+  return `"${replacedAll(whole, /["\\\n\r\0]/g, (char) => escapes[char] ?? `\\${char}`)}"`;
 };
 
 function digitsOf(value: bigint, { precision = 1 }: Directive, base: number): string {
@@ -137,7 +138,7 @@ export function format(form: Value, ...values: Value[]): string {
       const write = writers.get(letter ?? '') ?? fail(`invalid option '%${letter}' to 'format'`);
       text += write(directive, values[count - 1], count + 1);
     }
-    if (text.length > stringBytesMax) fail('not enough memory');
+    if (text.length > stringBytesMax) failMemory();
   }
   return text + pattern.slice(copied);
 }

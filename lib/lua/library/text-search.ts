@@ -1,7 +1,7 @@
 /** string.find, match, gmatch and gsub. */
 import { invoke } from '../values/call.ts';
-import { fail, failArgument } from '../values/failure.ts';
-import { spendBytes, stringBytesMax } from '../values/machine.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
+import { spendBytes, step, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import { index, made } from '../values/operators.ts';
 import { Table } from '../values/table.ts';
@@ -27,13 +27,25 @@ function startOf(text: string, position: Value): number {
   return Math.min(Math.max(start, 0), text.length);
 }
 
+/** V8 may take as long as both lengths multiplied to search for more than this. */
+const soughtBytesMax = 250;
+
+function indexOf(text: string, sought: string, start: number): number {
+  const head = sought.slice(0, soughtBytesMax);
+  for (let from = start; ; ) {
+    const at = text.indexOf(head, from);
+    spendBytes((at < 0 ? text.length : at + sought.length) - from);
+    if (at < 0 || text.startsWith(sought, at)) return at;
+    from = at + 1;
+  }
+}
+
 const find: LuaFunction = (subject, search, position, isPlain) => {
   const text = stringArgument(subject, 1);
   const pattern = stringArgument(search, 2);
   const start = startOf(text, position);
   if (isTrue(isPlain) || !magic.test(untilZero(pattern))) {
-    const at = text.indexOf(pattern, start);
-    spendBytes((at < 0 ? text.length : at + pattern.length) - start);
+    const at = indexOf(text, pattern, start);
     return at < 0 ? undefined : [at + 1, at + pattern.length];
   }
   return searched(new Matcher(text, pattern), start, (matcher, from, end) => [
@@ -86,6 +98,7 @@ type Replacer = (matcher: Matcher, from: number, end: number) => string;
 function replacerOf(replacement: Value): Replacer {
   if (isText(replacement)) {
     const text = textOf(replacement);
+    spendBytes(text.length);
     return text.includes('%') ? (...match) => filledIn(text, ...match) : () => text;
   }
   if (typeof replacement !== 'function' && !(replacement instanceof Table)) {
@@ -104,16 +117,20 @@ function replacerOf(replacement: Value): Replacer {
 
 /** `%0` to `%9` in a replacement; `%` before anything else is taken away, and at the end a zero. */
 function filledIn(text: string, matcher: Matcher, from: number, end: number): string {
-  let length = 0;
-  return text.replace(/%(.?)/gs, (_, sign: string) => {
-    if (!/\d/.test(sign)) return sign || '\0';
-    const part =
-      sign === '0'
-        ? matcher.text.slice(from, end)
-        : textOf(matcher.capture(Number(sign) - 1, from, end));
-    length += part.length;
-    return length > stringBytesMax ? fail('not enough memory') : part;
-  });
+  let result = '';
+  let copied = 0;
+  for (let at = text.indexOf('%'); at >= 0; at = text.indexOf('%', copied)) {
+    step();
+    const sign = text[at + 1] ?? '\0';
+    result += text.slice(copied, at);
+    if (sign === '0') result += matcher.text.slice(from, end);
+    else if (sign > '0' && sign <= '9')
+      result += textOf(matcher.capture(Number(sign) - 1, from, end));
+    else result += sign;
+    if (result.length > stringBytesMax) failMemory();
+    copied = at + 2;
+  }
+  return result + text.slice(copied);
 }
 
 const gsub: LuaFunction = (subject, search, replacement, limit) => {
@@ -132,7 +149,7 @@ const gsub: LuaFunction = (subject, search, replacement, limit) => {
       const part = replace(matcher, at, end);
       spendBytes(part.length + 16);
       result += text.slice(copied, at) + part;
-      if (result.length > stringBytesMax) fail('not enough memory');
+      if (result.length > stringBytesMax) failMemory();
       copied = end;
     }
     if (end > at) at = end;

@@ -1,11 +1,12 @@
 /** The library `string`. */
 import { single } from '../compiler/constants.ts';
-import { fail, failArgument } from '../values/failure.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { bytesFrom, textFrom } from '../values/latin1.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import { none, type Results, type Value } from '../values/value.ts';
 import { functionArgument, intArgument, integerArgument, stringArgument } from './arguments.ts';
 import { resultsMax } from './base.ts';
+import { replacedAll } from './replacing.ts';
 import { format } from './text-format.ts';
 import { searches } from './text-search.ts';
 
@@ -15,7 +16,7 @@ const otherLetters = /[\x80-\xff]/;
 function changedCase(text: string, isUpper: boolean): string {
   spendBytes(2 * text.length);
   const change = (part: string) => (isUpper ? part.toUpperCase() : part.toLowerCase());
-  return otherLetters.test(text) ? text.replace(/[A-Za-z]+/g, change) : change(text);
+  return otherLetters.test(text) ? replacedAll(text, /[A-Za-z]+/g, change) : change(text);
 }
 
 /** From 0, without the end; positions count from 1, and from the end if negative. */
@@ -37,7 +38,7 @@ function rep(text: Value, count: Value): string {
   const part = stringArgument(text, 1);
   const times = intArgument(count, 2);
   if (times <= 0 || part === '') return '';
-  if (times * part.length > stringBytesMax) fail('not enough memory');
+  if (times * part.length > stringBytesMax) failMemory();
   spendBytes(times * part.length);
   return part.repeat(times);
 }

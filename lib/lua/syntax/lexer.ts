@@ -1,5 +1,5 @@
 /** Source to tokens. One character is one byte. */
-import { parseNumber } from '../values/numbers.ts';
+import { parseDouble } from '../../base/double-text.ts';
 
 export interface Token {
   /** `name`, `string`, `number`, `end of file`, or the keyword or sign itself. */
@@ -41,18 +41,26 @@ const sign = /\.\.\.|\.\.|[=~<>]=|./sy;
 const plainText = /[^\\\r\n"']+/y;
 const endOfFile = '<eof>';
 
+/** Nothing else runs while a source is compiled, which at either limit takes seconds. */
+const sourceBytesMax = 8 * 1024 * 1024;
+const tokensMax = 1_000_000;
+
 export class Lexer {
   readonly #source: string;
   readonly #name: string;
   #at = 0;
+  #tokens = 0;
   line = 1;
 
   constructor(source: string, name: string) {
     this.#source = source;
     this.#name = name;
+    if (source.length > sourceBytesMax) this.fail(`chunk has more than ${sourceBytesMax} bytes`);
   }
 
   next(): Token {
+    this.#tokens += 1;
+    if (this.#tokens > tokensMax) this.fail(`chunk has more than ${tokensMax} tokens`);
     this.#skipBlanks();
     const { line } = this;
     const source = this.#source;
@@ -124,7 +132,7 @@ export class Lexer {
   }
 
   #number(digits: string): Token {
-    const value = parseNumber(digits);
+    const value = parseDouble(digits);
     if (value === undefined) this.fail('malformed number', digits);
     return { ...token('number', this.line, '', digits), value };
   }

@@ -1,5 +1,5 @@
 /** Calls that do not stand in a script's own code: by libraries and by metamethods. */
-import { failCall, LuaError, position } from './failure.ts';
+import { exhausted, failCall, LuaError, position } from './failure.ts';
 import { depthMax, machine, spend } from './machine.ts';
 import { Table } from './table.ts';
 import { first, isList, type LuaFunction, type Results, type Value } from './value.ts';
@@ -14,7 +14,7 @@ const stepsPerCall = 5;
 export const stringMetatable = new Table();
 
 export function overflow(message = 'stack overflow'): never {
-  throw new LuaError(`${position(1)}${message}`);
+  throw new LuaError(`${position(1)}${exhausted(message)}`);
 }
 
 /**

@@ -5,7 +5,7 @@
  * on the way: Lua 5.1 has the same limit.
  */
 import { enter } from './call.ts';
-import { LuaError } from './failure.ts';
+import { exhausted, LuaError } from './failure.ts';
 import { machine, spend } from './machine.ts';
 import {
   all,
@@ -102,7 +102,7 @@ export class Coroutine extends Thread {
   /** What it gives when it pauses or ends; throws what its body throws. */
   resume(args: Value[]): Results {
     const { coroutine, mayPause, depth, nested } = machine;
-    if (nested >= nestedMax) throw new LuaError('C stack overflow');
+    if (nested >= nestedMax) throw new LuaError(exhausted('C stack overflow'));
     spend(stepsPerResume + this.#words);
     enter(wordsPerResume + this.#words);
     if (coroutine !== undefined) coroutine.status = 'normal';

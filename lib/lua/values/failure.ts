@@ -38,11 +38,24 @@ export class LuaError {
   }
 }
 
+export const noMemory = 'not enough memory';
+
+/** Notes that the run has reached a limit of its memory or stack, of which this message tells. */
+export function exhausted(message: string): string {
+  machine.wasExhausted = true;
+  return message;
+}
+
+/** A function of a library would make a string that is too long. */
+export function failMemory(): never {
+  return fail(exhausted(noMemory));
+}
+
 /** What V8 says at its own limits, and what Lua says there. */
 const limitsOfV8: ReadonlyMap<string, string> = new Map([
   ['Maximum call stack size exceeded', 'stack overflow'],
-  ['Invalid string length', 'not enough memory'],
-  ['Invalid array length', 'not enough memory'],
+  ['Invalid string length', noMemory],
+  ['Invalid array length', noMemory],
 ]);
 
 /** The error of a script that was thrown; anything else is thrown on. */
@@ -51,7 +64,7 @@ export function caught(thrown: unknown): LuaError {
   const isOwn = thrown instanceof RangeError && !machine.isAtHost;
   const message = isOwn ? limitsOfV8.get(thrown.message) : undefined;
   if (message === undefined) throw thrown;
-  return new LuaError(message);
+  return new LuaError(exhausted(message));
 }
 
 function originOf(level: Level | undefined): string | undefined {

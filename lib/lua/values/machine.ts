@@ -38,6 +38,8 @@ class Machine {
   addresses: Map<object, string> | undefined;
   /** The host runs a command. */
   isAtHost = false;
+  /** It has run out of memory or stack, which it may have caught. */
+  wasExhausted = false;
   chunks: Chunk[] = [];
   /** The coroutine that runs; undefined: the script itself. */
   coroutine: Thread | undefined;
@@ -54,6 +56,7 @@ class Machine {
     this.chance = chance;
     this.addresses = undefined;
     this.isAtHost = false;
+    this.wasExhausted = false;
     this.chunks = [chunk];
     this.coroutine = undefined;
     this.nested = 0;

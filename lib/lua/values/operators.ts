@@ -3,7 +3,7 @@
  * Compiled code calls them by name. Operands are counted from 0, as in `Site.names`.
  */
 import { invokeMetamethod, metamethod, stringMetatable } from './call.ts';
-import { failOperand, failOperation } from './failure.ts';
+import { exhausted, failOperand, failOperation, noMemory } from './failure.ts';
 import { machine, spendBytes, stringBytesMax } from './machine.ts';
 import { isText, numberText, textOf, toNumber } from './numbers.ts';
 import { Table } from './table.ts';
@@ -226,7 +226,7 @@ function failComparison(a: Value, b: Value): never {
 /** A string that has just been made, paid for and within the limit. */
 export function made(text: string): string {
   if (text.length > shortChars) {
-    if (text.length > stringBytesMax) failOperation('not enough memory');
+    if (text.length > stringBytesMax) failOperation(exhausted(noMemory));
     spendBytes(text.length);
   }
   return text;

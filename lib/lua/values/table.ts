@@ -9,7 +9,7 @@
  * they do not tell: an entry is cleared, or there are list and entries.
  */
 import { hashedCharsMax } from '../../base/hashable.ts';
-import { failOperation } from './failure.ts';
+import { exhausted, failOperation, noMemory } from './failure.ts';
 import { isIndex, Layout } from './layout.ts';
 import { entriesMax, spendBytes } from './machine.ts';
 import { none, type Value } from './value.ts';
@@ -156,7 +156,7 @@ export class Table {
       this.#put(list.length + 1, undefined);
       return;
     }
-    if (list.length >= entriesMax) failOperation('not enough memory');
+    if (list.length >= entriesMax) failOperation(exhausted(noMemory));
     if (list.length >= this.#slots) this.#makeSlot(list.length + 1);
     list.push(value);
     if (this.keys.length > 0) this.#takeFollowing();
@@ -224,7 +224,7 @@ export class Table {
     const values = this.#values;
     const isPower = (keys.length & (keys.length - 1)) === 0;
     if (this.#index !== undefined && !isPower) return;
-    if (keys.length >= entriesMax) failOperation('not enough memory');
+    if (keys.length >= entriesMax) failOperation(exhausted(noMemory));
     const live = keys.filter((_, at) => values[at] !== undefined);
     if (live.length <= keys.length / 2) {
       this.#values = values.filter((value) => value !== undefined);
