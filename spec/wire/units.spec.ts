@@ -225,3 +225,17 @@ describe('a program that writes its arguments into its scripts', () => {
     expect(grownMb, `${usedMb.map(Math.round)}`).to.be.below(20);
   });
 });
+
+describe('a transaction that would write more than a gigabyte', () => {
+  const server = useServer();
+
+  it('is refused as a whole', async () => {
+    const client = new Redis(server().port, '127.0.0.1');
+    const keys = ['a', 'b', 'c'];
+    const writes = client.multi(keys.map((key) => ['setrange', key, 4e8, 'x']));
+    const answers = [await writes.exec().catch(String), await client.exists(...keys)];
+    client.disconnect();
+    expect(String(answers[0])).to.match(/more than 1 GB/);
+    expect(answers[1]).to.equal(0);
+  });
+});
