@@ -78,6 +78,8 @@ const askAgainMs = 20;
 const turnMs = 10;
 const turnMsMax = 100;
 const turnShare = 0.25;
+/** Units that share a read. More would be prepared for it again and again, until their turn. */
+const sharersMax = 300;
 
 export interface UnitPorts extends LoanPorts {
   readonly parcels: Pick<Parcels, 'pack'>;
@@ -236,9 +238,9 @@ export class RingUnits implements Units {
 
   /** Those that may share a read run together, the others one by one. */
   #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
-    const aloneAt = all.findIndex(({ isAlone }) => isAlone);
-    if (aloneAt < 0) return this.#serve(all, has);
-    const some = all.slice(0, Math.max(1, aloneAt));
+    const endAt = all.findIndex(({ isAlone }, at) => isAlone || at === sharersMax);
+    if (endAt < 0) return this.#serve(all, has);
+    const some = all.slice(0, Math.max(1, endAt));
     const failed = (error: unknown): readonly Waiting[] => {
       for (const one of some) one.fail(error);
       return [];
