@@ -41,6 +41,9 @@ const leftMs = 3_600_000;
 /** What a removal has come to. `unfinished`: it has not looked at all rows. */
 type Outcome = 'empty' | 'others' | 'unfinished';
 
+/** Asked between two pages. */
+type GoesOn = () => Later<boolean>;
+
 export class DeadElements {
   readonly #replica: Replica;
   readonly #store: Store;
@@ -176,13 +179,28 @@ export class DeadElements {
     return outcome;
   }
 
-  /** `goesOn` is asked between two pages. */
-  async #removeWhile(head: Place, goesOn: () => Later<boolean>): Promise<Outcome> {
+  async #removeWhile(head: Place, goesOn: GoesOn): Promise<Outcome> {
     if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';
-    const listed = this.#replica.rows.lists.placesOf(head);
-    if (listed !== undefined) {
-      return (await this.#remove(head, listed)) < listed.length ? 'others' : 'empty';
+    const listed = this.#replica.rows.lists.pagesOf(head, pageRows);
+    return listed === undefined
+      ? this.#removeStored(head, goesOn)
+      : this.#removeListed(head, listed, goesOn);
+  }
+
+  async #removeListed(
+    head: Place,
+    pages: Iterable<readonly Place[]>,
+    goesOn: GoesOn,
+  ): Promise<Outcome> {
+    let outcome: Outcome = 'empty';
+    for (const places of pages) {
+      if ((await this.#remove(head, places)) < places.length) outcome = 'others';
+      if (places.length === pageRows && !(await goesOn())) return 'unfinished';
     }
+    return outcome;
+  }
+
+  async #removeStored(head: Place, goesOn: GoesOn): Promise<Outcome> {
     let outcome: Outcome = 'empty';
     for await (const { rows, isLast } of this.#pagesOf(head)) {
       const places = this.#mayBeOver(head, rows).map(({ key }) => placeOfStorageKey(key));
@@ -193,14 +211,15 @@ export class DeadElements {
     return outcome;
   }
 
-  /** The element rows of a key. If they fit on one page, the key has a list from then on. */
+  /** The element rows of a key. Once all are read, the key has a list, if there is room. */
   async *#pagesOf(head: Place): AsyncGenerator<RowPage, void, void> {
     const learnt = this.#replica.rows.lists.learn(head);
     await this.#store.readable();
-    let isFirst = true;
     for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
-      if (isFirst && page.isLast) learnt(page.rows.map(({ key }) => key));
-      isFirst = false;
+      learnt(
+        page.rows.map(({ key }) => key),
+        page.isLast,
+      );
       yield page;
     }
   }
@@ -243,6 +262,7 @@ export class DeadElements {
     const nowMs = this.#system.clock.wallMs();
     try {
       const { gone, done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
+        for (const place of places) if (find(place) === undefined) this.#unlist(place);
         const row = find(head);
         const endsAll = this.#isAlone() && row !== undefined && isDead(row, nowMs);
         const terms = { endsAll, flushStamp: this.#replica.flushed.of(head.db) };
@@ -255,6 +275,12 @@ export class DeadElements {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       return (await this.#dropCorrupt(head, places)) ? this.#remove(head, places) : 0;
     }
+  }
+
+  /** The name of a row may have been learnt after the row had gone. */
+  #unlist(element: Place): void {
+    const { rows } = this.#replica;
+    if (rows.pendingOf(element) === undefined) rows.lists.remove(element);
   }
 
   /**

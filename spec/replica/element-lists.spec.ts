@@ -78,6 +78,35 @@ describe('the lists of elements', () => {
   });
 });
 
+describe('a queue whose rows were searched once', () => {
+  it('needs no cursor any more, however many come and go', async () => {
+    const rig = await ReplicaRig.started(1);
+    const { replica, store } = rig;
+    const dead = deadOf(rig);
+    const [each, head] = [listedMax + 10, placeOf('queue')];
+    const cursors: number[] = [];
+    const cursor = store.cursor.bind(store);
+    const push = (round: number) => {
+      const stamps = Array.from({ length: each }, (_, at) => round * each + at + 1);
+      return rig.run(Promise.all(stamps.map((stamp) => write(rig, 'queue', stamp, stamp))));
+    };
+    await push(0);
+    for (const round of [1, 2, 3, 4]) {
+      await push(round);
+      await rig.run(deleteUpTo(rig, 'queue', round * each));
+      store.cursor = (range) => {
+        cursors.push(round);
+        return cursor(range);
+      };
+      expect(await rig.run(dead.removeOf(head))).to.equal(false);
+      store.cursor = cursor;
+      expect([store.records, replica.rows.lists.countOf(head)]).to.deep.equal([each + 1, each]);
+    }
+    expect(new Set(cursors)).to.deep.equal(new Set([1]));
+    await rig.end();
+  });
+});
+
 describe('small keys that end', () => {
   const keys = Array.from({ length: 100 }, (_, at) => `job ${at}`);
 

@@ -1,7 +1,8 @@
 /**
  * The names of the element rows of small keys that were made or read lately. A cursor costs as much
  * as twenty writes, and a job or a session that ends would need several: to remove its rows, and
- * to make sure that none is left.
+ * to make sure that none is left. A key whose rows had to be searched may have a long list: in a
+ * queue each search would step over all rows that the engine has deleted and not dropped yet.
  *
  * A list has every element of its key that the storage holds or has been handed, dead or alive.
  * A name is added before its first row is handed over, and taken out once the deletion of that row
@@ -10,20 +11,24 @@
 import { fromMapKey, mapKey, textIn } from '../../base/bytes.ts';
 import { headPlaceOf, type Place, placeOfStorageKey } from '../../records/place.ts';
 
-/** A key with more rows has no list. */
+/** A list with more names is long. */
 export const listedMax = 128;
 
 /** The memory of a list and of a name beside their characters, roughly. */
 const listBytes = 200;
-const nameBytes = 32;
+const nameBytes = 48;
 
 interface List {
   /** What stands behind the key in the storage keys of its elements. */
-  readonly names: string[];
+  readonly names: Set<string>;
   bytes: number;
   /** False: the storage is still being read for it. */
   isWhole: boolean;
+  mayBeLong: boolean;
 }
+
+/** Takes the storage keys of all elements that a key had, page by page. */
+export type Learnt = (found: readonly Buffer[], isLast: boolean) => void;
 
 export class ElementLists {
   readonly #bytesMax: number;
@@ -38,15 +43,19 @@ export class ElementLists {
 
   /** How many rows the elements of a key have at most; undefined: it has no list. */
   countOf({ id }: Place): number | undefined {
-    return this.#whole(id)?.length;
+    return this.#whole(id)?.size;
   }
 
-  /** Where the elements of a key may have rows, in their order; undefined: it has no list. */
-  placesOf({ id, storageKey }: Place): readonly Place[] | undefined {
-    const names = this.#whole(id)?.toSorted();
-    if (names === undefined) return undefined;
-    const head = mapKey(storageKey);
-    return names.map((name) => placeOfStorageKey(fromMapKey(head + name)));
+  /** Where the elements of a key may have rows, in their order; undefined: it has no short list. */
+  placesOf(head: Place): readonly Place[] | undefined {
+    const names = this.#whole(head.id);
+    return names && names.size <= listedMax ? placesBelow(head, [...names].sort()) : undefined;
+  }
+
+  /** The same for a list of any length, the oldest first, so many at a time. */
+  pagesOf(head: Place, count: number): Iterable<readonly Place[]> | undefined {
+    const names = this.#whole(head.id);
+    return names && pagesBelow(head, [...names], count);
   }
 
   /** The key certainly has no element. */
@@ -54,15 +63,13 @@ export class ElementLists {
     this.#begin(id).isWhole = true;
   }
 
-  /**
-   * Notes the elements that come to a key from now on. The answer takes the storage keys of all
-   * that came before, and makes the list whole.
-   */
-  learn(head: Place): (found: readonly Buffer[]) => void {
-    const list = this.#begin(head.id);
-    return (found) => {
+  /** Notes the elements that come to a key from now on. The last page makes the list whole. */
+  learn(head: Place): Learnt {
+    const list = this.#use(head.id) ?? this.#begin(head.id);
+    list.mayBeLong = true;
+    return (found, isLast) => {
       for (const storageKey of found) this.#add(head, storageKey);
-      list.isWhole = true;
+      list.isWhole ||= isLast;
     };
   }
 
@@ -77,10 +84,7 @@ export class ElementLists {
     const list = this.#use(head.id);
     if (list === undefined) return;
     const name = nameIn(element.storageKey, head);
-    const at = list.names.indexOf(name);
-    if (at < 0) return;
-    list.names.splice(at, 1);
-    this.#weigh(list, -nameBytes - name.length);
+    if (list.names.delete(name)) this.#weigh(list, -nameBytes - name.length);
   }
 
   clear(): void {
@@ -89,14 +93,14 @@ export class ElementLists {
     this.#youngBytes = 0;
   }
 
-  #whole(id: string): readonly string[] | undefined {
+  #whole(id: string): ReadonlySet<string> | undefined {
     const list = this.#young.get(id) ?? this.#old.get(id);
     return list?.isWhole === true ? list.names : undefined;
   }
 
   #begin(id: string): List {
     this.#drop(id);
-    const list: List = { names: [], bytes: 0, isWhole: false };
+    const list: List = { names: new Set(), bytes: 0, isWhole: false, mayBeLong: false };
     this.#young.set(id, list);
     this.#weigh(list, listBytes + id.length);
     return list;
@@ -107,11 +111,12 @@ export class ElementLists {
     const list = this.#use(id);
     if (list === undefined) return;
     const name = nameIn(storageKey, head);
-    if (list.names.includes(name)) return;
+    if (list.names.has(name)) return;
     const bytes = nameBytes + name.length;
-    if (list.names.length === listedMax || list.bytes + bytes > this.#bytesMax / 8) this.#drop(id);
+    const isFull = list.names.size === listedMax && !list.mayBeLong;
+    if (isFull || list.bytes + bytes > this.#bytesMax / 4) this.#drop(id);
     else {
-      list.names.push(name);
+      list.names.add(name);
       this.#weigh(list, bytes);
     }
   }
@@ -145,4 +150,18 @@ export class ElementLists {
 
 function nameIn(storageKey: Buffer, head: Place): string {
   return textIn(storageKey, head.storageKey.length, storageKey.length);
+}
+
+function placesBelow({ storageKey }: Place, names: readonly string[]): readonly Place[] {
+  const head = mapKey(storageKey);
+  return names.map((name) => placeOfStorageKey(fromMapKey(head + name)));
+}
+
+function* pagesBelow(
+  head: Place,
+  names: readonly string[],
+  count: number,
+): Iterable<readonly Place[]> {
+  for (let at = 0; at < names.length; at += count)
+    yield placesBelow(head, names.slice(at, at + count));
 }
