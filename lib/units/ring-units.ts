@@ -4,68 +4,40 @@
  * back.
  */
 import { RedisError } from '../base/errors.ts';
-import { after, Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
+import { Deferred, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
-import type { Stamp, VersionVector } from '../causal/record.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
-import { newestOfRing } from '../coordinator/ring-flush.ts';
 import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
-import type { Draft, OpenDraft } from '../replica/draft.ts';
 import { lookUpOfAll } from '../replica/look-up.ts';
-import type { WaitReason } from '../runtime/long-waits.ts';
 import { pause } from '../runtime/ports.ts';
 import type { Owners } from './emptied-keys.ts';
 import { Borrower, type Loan, type LoanPorts } from './loans.ts';
 import type { Parcels } from './parcels.ts';
 import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
-import { type Claim, SlotTurns, type Turn } from './slot-turns.ts';
+import {
+  type Basis,
+  RingUnit,
+  type UnitParts,
+  type UnitSurroundings,
+  type Waiting,
+} from './ring-unit.ts';
+import { type Claim, SlotTurns } from './slot-turns.ts';
 import { answersFor } from './stand-ins.ts';
 import type { Key, Unit, UnitNeeds, Units } from './unit.ts';
-import { awaitsNewcomers, type CommitParts, type Life, UnitCommits } from './unit-commits.ts';
-import { type Deadline, deadlineOf, late } from './unit-deadline.ts';
+import { type Life, UnitCommits } from './unit-commits.ts';
+import { late } from './unit-deadline.ts';
 import { haveCommonOwner, nodeForUnit } from './unit-routes.ts';
-import { type Outcome, UnitRun } from './unit-run.ts';
-import type { UnitView } from './unit-view.ts';
 import { VoidRuns } from './void-runs.ts';
-
-type UnitParts = CommitParts & Pick<Parts, 'locator' | 'longWaits' | 'underWay'>;
 
 const apart =
   'CROSSSLOT no node owns all keys of this transaction or script: ' +
   'give them one {hash tag} in their names';
 
-/**
- * This node has stood still since the unit came: another one may have run it by now, and later
- * writes may have come.
- */
-const heldUp = new RedisError(ceased);
-
-/** What a unit decides on. */
-interface Basis {
-  readonly atMs: number;
-  readonly voids: VoidRuns;
-  readonly loan: Loan;
-}
-
 /** A loan that counts as under way until it is given back. */
 interface Borrowed {
   readonly loan: Loan;
   giveBack(): void;
-}
-
-interface Waiting extends Turn {
-  /** By the monotonic clock. */
-  readonly sinceMs: number;
-  readonly places: readonly Place[];
-  /** The keys by which this node was chosen. */
-  readonly known: readonly Place[];
-  readonly needs: UnitNeeds;
-  readonly life: Life;
-  /** A read that it shared with others has failed. */
-  isAlone: boolean;
-  run(basis: Basis): void;
 }
 
 /** The wait before a lender that has refused is asked again. */
@@ -88,18 +60,17 @@ export interface UnitPorts extends LoanPorts {
 export class RingUnits implements Units {
   readonly #parts: UnitParts;
   readonly #drafts: QuorumDrafts;
-  readonly #outside: Coordinator;
   readonly #borrower: Borrower;
   readonly #commits: UnitCommits;
-  readonly #owners: Owners;
+  readonly #around: UnitSurroundings;
   readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serveSome(waiting, has));
 
   constructor(parts: UnitParts, reads: QuorumReads, outside: Coordinator, ports: UnitPorts) {
     this.#parts = parts;
     this.#commits = new UnitCommits(parts, ports.parcels);
     this.#drafts = new QuorumDrafts(parts, reads);
-    this.#outside = outside;
-    this.#owners = ownersIn(parts);
+    const join = (waiting: Waiting): void => this.#turns.join(waiting);
+    this.#around = { parts, outside, owners: ownersIn(parts), commits: this.#commits, join };
     this.#borrower = new Borrower(parts, ports);
   }
 
@@ -117,123 +88,9 @@ export class RingUnits implements Units {
   }
 
   run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T> {
-    const { locator, replica, system } = this.#parts;
-    const { recipient } = needs;
-    // The keys are borrowed, and the unit may begin again later.
-    const places = needs.keys.map(({ db, key }) => locator.locate(db, key));
-    const sinceMs = system.clock.monotonicMs();
-    const life: Life = { sinceMs, isOver: new Deferred(), delivery: undefined, recipient };
-    const answer = new Deferred<T>();
-    const isLoading = (): boolean =>
-      life.delivery === undefined &&
-      places.some((place) => replica.elements.collections.isBeingRead(place));
-    const deadline = deadlineOf(this.#parts, isLoading, () => {
-      life.isOver.settle();
-      answer.fail(life.delivery?.uncertainty ?? late());
-    });
-    const settle = (value: T): void => {
-      deadline.cancel();
-      if (answer.pending && life.parcel !== undefined) recipient?.expects(life.parcel);
-      answer.settle(value);
-    };
-    const fail = (error: unknown): void => {
-      if (error === awaitsNewcomers && answer.pending) {
-        this.#parts.ring.nextChange().listen(attempt, nothing);
-        return;
-      }
-      deadline.cancel();
-      const isRefused = error instanceof RedisError && error.message === ceased;
-      const isForOthers = isRefused && error !== heldUp;
-      if (elsewhere === undefined || !isForOthers || !answer.pending) answer.fail(error);
-      else answer.follow(elsewhere);
-    };
-    const attempt = (): void =>
-      outcomeOf(() => this.#begin(needs, places, life, deadline, body), settle, fail);
-    attempt();
-    return answer;
-  }
-
-  #begin<T>(
-    needs: UnitNeeds,
-    places: readonly Place[],
-    life: Life,
-    { advance, awaits, renew }: Deadline,
-    body: (unit: Unit) => T,
-  ): Later<T> {
-    const { locator, settings, system, ring, underWay, decisions, succession } = this.#parts;
-    let loan: Loan | undefined;
-    let voids: VoidRuns | undefined;
-    let isAgain = false;
-    let isHeldUp = false;
-    const ground = {
-      guess: (place: Place): Draft =>
-        voids?.guess(place) ?? this.#parts.replica.drafts.guess(place, ground.nowMs),
-      keepVoid: (view: UnitView) => voids?.keep(view),
-      awaits,
-      nowMs: system.clock.wallMs(),
-      outside: this.#outside,
-      drawStamp: (unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]) => {
-        const newest = unit.once(() => newestOfRing(this.#parts, dbs));
-        return this.#stampAbove(newest, read);
-      },
-      locator,
-      limits: settings().limits,
-      goesOn: (steps?: number) => succession.goesOn(steps),
-      owners: this.#owners,
-      withoutForgotten: this.#withoutForgotten,
-      mayLoad: ({ slot }: Place) => ring.isOwner(slot),
-      together: <A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> => {
-        const answer = new Deferred<A>();
-        const run = ({ atMs, loan: taken, voids: before }: Basis): void => {
-          voids = before;
-          loan = taken;
-          ground.nowMs = atMs;
-          isHeldUp = succession.stoodStillSince(life.sinceMs);
-          answer.follow(() => turn(before.open));
-        };
-        const fail = (error: unknown): void => answer.fail(error);
-        const wasRun = isAgain;
-        isAgain = true;
-        // Written out, because a spread here costs as much as the rest of this function.
-        this.#turns.join({
-          slots: needed.map(({ slot }) => slot),
-          places: needed,
-          known: places,
-          sinceMs: system.clock.monotonicMs(),
-          needs,
-          life,
-          isAlone: false,
-          run,
-          fail,
-          isAgain: wasRun,
-          advance,
-        });
-        return answer;
-      },
-      commit: (outcome: Outcome) => {
-        // A peer sends refused writes again, and a read behind them must not be answered before.
-        const isForPeer = life.recipient?.isElsewhere === true;
-        const changes = outcome.changed.length + outcome.flushes.size;
-        if (isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
-        renew(outcome.changed.length);
-        const terms = { loan: loan?.id ?? 0, needs, life };
-        return decisions.watch(underWay.watch(this.#commits.commit(outcome, terms)));
-      },
-    };
-    const beganMs = system.clock.monotonicMs();
-    return after(new UnitRun(ground, places, body).start(), (value) => {
-      this.#noteWait('quorum', beganMs, places);
-      return value;
-    });
-  }
-
-  /** Above what has been written since the others were asked, as far as a unit has read it. */
-  #stampAbove(newest: Stamp, read: readonly Draft[]): Stamp {
-    const { replica, system, newestStamp } = this.#parts;
-    const { clock } = replica.issuers;
-    for (const { vv } of read) replica.peerStamps.observe(vv);
-    clock.lift(Math.max(newest, newestStamp()));
-    return clock.tick(system.clock.wallMs());
+    const unit = new RingUnit(this.#around, needs, body, elsewhere);
+    unit.begin();
+    return unit.answer;
   }
 
   /** Those that may share a read run together, the others one by one. */
@@ -253,14 +110,14 @@ export class RingUnits implements Units {
   async #serve(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
     const waiting = all.filter((one) => this.#ownsKeysOf(one));
     if (waiting.length === 0) return [];
-    const { system } = this.#parts;
+    const { longWaits, system } = this.#parts;
     const { clock } = system;
     const life = lifeOfAll(waiting);
     const places = placesOf(waiting);
     const beganMs = clock.monotonicMs();
     const { loan, giveBack } = await this.#take(places, life);
     has(places.map(({ slot }) => slot));
-    for (const one of waiting) this.#noteWait('queue', one.sinceMs, one.places);
+    for (const one of waiting) longWaits.noteAll('queue', one.sinceMs, () => one.slots);
     try {
       // Only from the loan on does this node keep the rows of keys that get other owners.
       if (!this.#owns(places)) return waiting;
@@ -304,21 +161,14 @@ export class RingUnits implements Units {
    * Fails a unit that needs keys of other nodes; those that wait with it go on. If its keys have
    * got other owners while it waited, one of those runs it.
    */
-  #ownsKeysOf({ places, known, fail }: Waiting): boolean {
-    if (this.#owns(places)) return true;
-    fail(new RedisError(this.#owns(known) ? apart : ceased));
+  #ownsKeysOf(waiting: Waiting): boolean {
+    if (this.#owns(waiting.places)) return true;
+    waiting.fail(new RedisError(this.#owns(waiting.known) ? apart : ceased));
     return false;
   }
 
-  readonly #withoutForgotten = (place: Place, context: VersionVector): VersionVector =>
-    this.#parts.replica.forgotten.takeOutOfContext(place, context);
-
   #owns(places: readonly Place[]): boolean {
     return places.every(({ slot }) => this.#parts.ring.isOwner(slot));
-  }
-
-  #noteWait(reason: WaitReason, sinceMs: number, places: readonly Place[]): void {
-    this.#parts.longWaits.noteAll(reason, sinceMs, () => places.map(({ slot }) => slot));
   }
 
   /**
@@ -388,7 +238,8 @@ function lifeOfAll(waiting: readonly Waiting[]): Life {
     left -= 1;
     if (left === 0) isOver.settle();
   };
-  for (const { life } of waiting) life.isOver.listen(end, end);
+  const listener = { onValue: end, onError: end };
+  for (const { life } of waiting) life.isOver.tell(listener);
   const sinceMs = Math.min(...waiting.map(({ life }) => life.sinceMs));
   return { sinceMs, isOver, delivery: undefined, recipient: undefined };
 }

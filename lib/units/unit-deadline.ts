@@ -1,7 +1,7 @@
 /** The time that a unit of work over a ring has. */
 import { RedisError } from '../base/errors.ts';
 import { type Later, outcomeOf } from '../base/later.ts';
-import { atDeadline } from '../coordinator/common/deadlines.ts';
+import type { Waiting } from '../coordinator/common/delay-line.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import type { Timer } from '../runtime/ports.ts';
 
@@ -18,51 +18,61 @@ const queueRounds = 2;
 /** The same for a key whose elements are being read from the disk: millions take seconds. */
 const loadRounds = 2.5;
 
-/** The deadline of a unit. */
-export interface Deadline extends Timer {
-  /** Begins anew once these answers are here: they take their own time, and so do many keys. */
-  awaits(answers: Later<void>, keyCount: number): void;
-  /** Begins anew: a decision on thousands of records may have taken all the time there was. */
-  renew(recordCount: number): void;
-  /** Begins anew because others have had their turn, unless it has waited for long. */
-  advance(): void;
+/** A unit, as its deadline sees it. */
+export interface Timed {
+  /** When it came, by the monotonic clock. */
+  readonly sinceMs: number;
+  /** Whether it waits for elements that are being read. */
+  isLoading(): boolean;
+  timeOut(): void;
 }
 
-/** `isLoading`: whether the unit waits for elements that are being read. */
-export function deadlineOf(
-  parts: Pick<Parts, 'deadline' | 'settings' | 'system'>,
-  isLoading: () => boolean,
-  end: () => void,
-): Deadline {
-  const { system, settings } = parts;
-  const { clock } = system;
-  const sinceMs = clock.monotonicMs();
-  const isWithin = (rounds: number): boolean =>
-    clock.monotonicMs() - sinceMs < rounds * settings().timeoutMs;
-  const expire = (): void => {
-    if (isWithin(loadRounds) && isLoading()) renew(0);
-    else end();
-  };
-  let timer: Timer = atDeadline(parts, 0, expire);
-  const renew = (recordCount: number): void => {
-    timer.cancel();
-    timer =
+export class UnitDeadline implements Timer, Waiting {
+  readonly #parts: Pick<Parts, 'deadline' | 'settings' | 'system'>;
+  readonly #unit: Timed;
+  #timer: Timer;
+
+  constructor(parts: Pick<Parts, 'deadline' | 'settings' | 'system'>, unit: Timed) {
+    this.#parts = parts;
+    this.#unit = unit;
+    this.#timer = parts.deadline.add(this, unit.sinceMs);
+  }
+
+  cancel(): void {
+    this.#timer.cancel();
+  }
+
+  /** Begins anew: a decision on thousands of records may have taken all the time there was. */
+  renew(recordCount: number): void {
+    const { deadline, settings, system } = this.#parts;
+    this.cancel();
+    this.#timer =
       recordCount < manyRecords
-        ? atDeadline(parts, 0, expire)
-        : system.timers.after(settings().timeoutMs + recordCount * recordMs, expire);
-  };
-  return {
-    cancel: () => timer.cancel(),
-    renew,
-    advance: () => {
-      if (isWithin(queueRounds)) renew(0);
-    },
-    awaits: (answers, keyCount) => {
-      timer.cancel();
-      const goOn = (): void => renew(keyCount);
-      outcomeOf(() => answers, goOn, goOn);
-    },
-  };
+        ? deadline.add(this)
+        : system.timers.after(settings().timeoutMs + recordCount * recordMs, () => this.waited());
+  }
+
+  /** Begins anew because others have had their turn, unless it has waited for long. */
+  advance(): void {
+    if (this.#isWithin(queueRounds)) this.renew(0);
+  }
+
+  /** Begins anew once these answers are here: they take their own time, and so do many keys. */
+  awaits(answers: Later<void>, keyCount: number): void {
+    this.cancel();
+    const goOn = (): void => this.renew(keyCount);
+    outcomeOf(() => answers, goOn, goOn);
+  }
+
+  waited(): void {
+    if (this.#isWithin(loadRounds) && this.#unit.isLoading()) this.renew(0);
+    else this.#unit.timeOut();
+  }
+
+  #isWithin(rounds: number): boolean {
+    const { settings, system } = this.#parts;
+    return system.clock.monotonicMs() - this.#unit.sinceMs < rounds * settings().timeoutMs;
+  }
 }
 
 /** It has not happened. */

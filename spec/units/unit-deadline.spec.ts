@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { DelayLine } from '../../lib/coordinator/common/delay-line.ts';
 import type { Parts } from '../../lib/coordinator/common/parts.ts';
-import { deadlineOf } from '../../lib/units/unit-deadline.ts';
+import { UnitDeadline } from '../../lib/units/unit-deadline.ts';
 import { ManualTime } from '../support/manual-time.ts';
 
 const timeoutMs = 1000;
@@ -21,9 +21,10 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
     deadline: new DelayLine(system, () => timeoutMs),
   };
   const isLoading = (): boolean => time.monotonicMs() - sinceMs < loadMs;
-  const deadline = deadlineOf(parts as unknown as Parts, isLoading, () => {
+  const timeOut = (): void => {
     endedAtMs = time.monotonicMs() - sinceMs;
-  });
+  };
+  const deadline = new UnitDeadline(parts as unknown as Parts, { sinceMs, isLoading, timeOut });
   await time.advance(900);
   if (recordCount !== 'never') deadline.renew(recordCount);
   for (let ms = 0; endedAtMs === 0 && ms < 20_000; ms += 50) await time.advance(50);
