@@ -61,6 +61,37 @@ interface Return {
 
 const fromHere: Return = { isVoid: () => false, done: nothing, failed: nothing };
 
+/** What becomes of a parcel that the owners keep. */
+interface Keeper {
+  end(number: number, place: Place): void;
+  giveBack(number: number): void;
+}
+
+class SentParcel implements Parcel {
+  readonly #keeper: Keeper;
+  readonly #number: number;
+  readonly #place: Place;
+
+  /** `place`: of a key whose owners keep it. */
+  constructor(keeper: Keeper, number: number, place: Place) {
+    this.#keeper = keeper;
+    this.#number = number;
+    this.#place = place;
+  }
+
+  get label(): Buffer {
+    return encodeLabel(this.#number, this.#place);
+  }
+
+  confirm(): void {
+    this.#keeper.end(this.#number, this.#place);
+  }
+
+  giveBack(): void {
+    this.#keeper.giveBack(this.#number);
+  }
+}
+
 export class Parcels {
   readonly #parts: ParcelParts;
   readonly #units: () => Pick<Units, 'run'>;
@@ -74,6 +105,10 @@ export class Parcels {
   #turnAtMs = 0;
   readonly #news: ParcelNews;
   readonly #stored: StoredParcels;
+  readonly #keeper: Keeper = {
+    end: (number, place) => this.#end(number, place),
+    giveBack: (number) => this.#return(number),
+  };
 
   /** `units`: those in force now. */
   constructor(parts: ParcelParts, units: () => Pick<Units, 'run'>) {
@@ -110,7 +145,7 @@ export class Parcels {
     const parcel = { number, taken, stamp: this.#stampOf(taken) };
     if (this.#keep(number, parcel)) this.#stored.add(parcel);
     const [first] = taken;
-    return { number, taken, sent: first && this.#sent(number, first.place) };
+    return { number, taken, sent: first && new SentParcel(this.#keeper, number, first.place) };
   }
 
   /** Until it is delivered. */
@@ -151,17 +186,6 @@ export class Parcels {
     return Math.max(newestStamp(), replica.flushed.of(first?.place.db ?? 0));
   }
 
-  /** `place`: of a key whose owners keep it. */
-  #sent(number: number, place: Place): Parcel {
-    return {
-      get label() {
-        return encodeLabel(number, place);
-      },
-      confirm: () => this.#end(number, place),
-      giveBack: () => this.#return(number),
-    };
-  }
-
   /** What another node has sent here with an answer, for a client that has asked then. */
   received(label: Buffer, askedAtMs: number): Parcel {
     const { settings, system } = this.#parts;
@@ -169,7 +193,7 @@ export class Parcels {
       throw new RedisError('UNCERTAIN the answer came too late: what was taken goes back');
     }
     const { number, place } = decodeLabel(label);
-    return this.#sent(number, place);
+    return new SentParcel(this.#keeper, number, place);
   }
 
   /**

@@ -144,7 +144,7 @@ export class Dispatcher implements Dispatch {
    */
   runDelegated(body: Buffer): Later<Buffer> {
     const session = sessionOfPeer(this.#ports);
-    return runDelegated({ ...this.#newCall(session), settledHere: true }, body);
+    return runDelegated(this.#newCall(session, true), body);
   }
 
   /** For metrics. */
@@ -297,7 +297,7 @@ export class Dispatcher implements Dispatch {
     return this.#lastCall;
   }
 
-  #newCall(session: Session): Call {
+  #newCall(session: Session, settledHere = false): Call {
     return {
       session,
       coordinator: this.#coordinator,
@@ -312,7 +312,7 @@ export class Dispatcher implements Dispatch {
       diagnostics: this.diagnostics,
       batched: false,
       unit: undefined,
-      settledHere: false,
+      settledHere,
     };
   }
 }
