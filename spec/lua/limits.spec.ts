@@ -3,6 +3,7 @@
  * and again, does not let it go on. A script that took no fuel for something would hang here.
  */
 import { expect } from 'chai';
+import fc from 'fast-check';
 import type { ScriptReply } from '../../lib/lua/host.ts';
 import { runHere } from './engines.ts';
 
@@ -174,6 +175,19 @@ describe('the limits of scripts', () => {
       expect(outcomeOf(source)).to.equal('halted');
     });
   }
+
+  it('finds a long string where it first is, as it does a short one', () => {
+    const pieces = (most: number) =>
+      fc.array(fc.constantFrom('a', 'ab', 'a'.repeat(130)), { minLength: 1, maxLength: most });
+    const holds = fc.property(pieces(12), pieces(3), fc.nat(200), (texts, parts, start) => {
+      const [text, sought] = [texts.join(''), 'a'.repeat(251) + parts.join('')];
+      const found = runHere(`return ('${text}'):find('${sought}', ${start + 1}, true) or 0`);
+      expect(found).to.equal(text.indexOf(sought, start) + 1);
+    });
+    fc.assert(holds, { numRuns: 300 });
+    const source = "return (('a'):rep(1e5) .. 'b'):find(('a'):rep(3000) .. 'b', 1, true)";
+    expect(outcomeOf(source)).to.equal(97_001);
+  });
 
   it('counts the lines of a reply among its bytes', () => {
     const source = `${long} local t = {} for i = 1, 300 do t[i] = {ok = s} end return t`;

@@ -2,6 +2,8 @@
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
+import type { Script } from '../../lua/host.ts';
+import { sha1 as sha1Of } from '../../lua/sha1.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument, isWord } from '../arguments.ts';
@@ -20,10 +22,10 @@ const apart = refusingApart(keysOf, noOwnerOfAll('script'));
 
 function bySource(isReadOnly: boolean): Handler {
   return (call, args) => {
+    const source = argument(args, 1);
+    const isIt = (kept: Script): boolean => kept.sha1 === sha1Of(source);
     // Once: a SCRIPT FLUSH behind it in the same transaction is not repeated either.
-    const script = unitOf(call).keep('source', () =>
-      call.scripts.take(argument(args, 1), 'evaluated'),
-    );
+    const script = unitOf(call).keep('source', () => call.scripts.take(source, 'evaluated'), isIt);
     return runScript(call, script, scriptArguments(args, isReadOnly));
   };
 }

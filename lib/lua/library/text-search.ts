@@ -31,13 +31,31 @@ function startOf(text: string, position: Value): number {
 const soughtBytesMax = 250;
 
 function indexOf(text: string, sought: string, start: number): number {
-  const head = sought.slice(0, soughtBytesMax);
-  for (let from = start; ; ) {
-    const at = text.indexOf(head, from);
-    spendBytes((at < 0 ? text.length : at + sought.length) - from);
-    if (at < 0 || text.startsWith(sought, at)) return at;
-    from = at + 1;
+  if (sought.length > soughtBytesMax) return indexOfLong(text, sought, start);
+  const at = text.indexOf(sought, start);
+  spendBytes((at < 0 ? text.length : at + sought.length) - start);
+  return at;
+}
+
+/** By Knuth, Morris and Pratt. */
+function indexOfLong(text: string, sought: string, start: number): number {
+  if (sought.length > text.length - start) return -1;
+  // By the length of a beginning of `sought`: the longest shorter one that it ends with.
+  const borders = new Int32Array(sought.length + 1);
+  const lengthWith = (matched: number, code: number): number => {
+    let length = matched;
+    for (; length > 0 && sought.charCodeAt(length) !== code; step()) length = borders[length] ?? 0;
+    step();
+    return sought.charCodeAt(length) === code ? length + 1 : 0;
+  };
+  for (let at = 1; at < sought.length; at += 1) {
+    borders[at + 1] = lengthWith(borders[at] ?? 0, sought.charCodeAt(at));
   }
+  for (let at = start, matched = 0; at < text.length; at += 1) {
+    matched = lengthWith(matched, text.charCodeAt(at));
+    if (matched === sought.length) return at + 1 - matched;
+  }
+  return -1;
 }
 
 const find: LuaFunction = (subject, search, position, isPlain) => {
