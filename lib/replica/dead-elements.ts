@@ -165,7 +165,7 @@ export class DeadElements {
     const { rows } = this.#replica;
     const mayHoldAny = !head.isElement && rows.mayHoldElements(head);
     const count = mayHoldAny ? (rows.lists.countOf(head) ?? unlistedRows) : 0;
-    return count === 0 ? work() : this.#gate.run(count, work);
+    return count === 0 ? work() : this.#gate.run(Math.min(count, pageRows), work);
   }
 
   /** Looks at as many rows as take a moment, and leaves the others to a long removal. */
@@ -216,10 +216,7 @@ export class DeadElements {
     const learnt = this.#replica.rows.lists.learn(head);
     await this.#store.readable();
     for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
-      learnt(
-        page.rows.map(({ key }) => key),
-        page.isLast,
-      );
+      learnt(page.rows, page.isLast);
       yield page;
     }
   }

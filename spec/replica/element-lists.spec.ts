@@ -33,13 +33,22 @@ describe('the lists of elements', () => {
     lists.begin(placeOf('in use'));
     for (const key of keys) {
       lists.begin(placeOf(key));
-      for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'));
+      for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'), 50);
     }
     expect(keys.filter((key) => lists.countOf(placeOf(key)) === 1)).to.have.length.within(150, 500);
-    for (let name = 1; name < listedMax; name += 1) lists.add(elementOf('in use', name));
+    for (let name = 1; name < listedMax; name += 1) lists.add(elementOf('in use', name), 50);
     expect(lists.countOf(placeOf('in use'))).to.equal(listedMax);
-    lists.add(elementOf('in use', 'one more'));
+    lists.add(elementOf('in use', 'one more'), 50);
     expect(lists.countOf(placeOf('in use'))).to.equal(undefined);
+  });
+
+  it('are long only with small rows', () => {
+    const lists = new ElementLists(1e6);
+    lists.learn(placeOf('queue'))([], true);
+    for (let name = 0; name < 2 * listedMax; name += 1) lists.add(elementOf('queue', name), 50);
+    expect(lists.countOf(placeOf('queue'))).to.equal(2 * listedMax);
+    lists.add(elementOf('queue', 'large'), 100_000);
+    expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
   });
 
   it('name every stored element, whatever comes while they are read and commits fail', async () => {

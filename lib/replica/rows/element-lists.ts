@@ -10,9 +10,12 @@
  */
 import { fromMapKey, mapKey, textIn } from '../../base/bytes.ts';
 import { headPlaceOf, type Place, placeOfStorageKey } from '../../records/place.ts';
+import type { Put } from '../../storage/storage.ts';
 
 /** A list with more names is long. */
 export const listedMax = 128;
+/** A long list takes no larger rows: hundreds of its rows are read at a time. */
+const rowBytesMax = 8192;
 
 /** The memory of a list and of a name beside their characters, roughly. */
 const listBytes = 200;
@@ -27,8 +30,8 @@ interface List {
   mayBeLong: boolean;
 }
 
-/** Takes the storage keys of all elements that a key had, page by page. */
-export type Learnt = (found: readonly Buffer[], isLast: boolean) => void;
+/** Takes the rows of all elements that a key had, page by page. */
+export type Learnt = (found: readonly Put[], isLast: boolean) => void;
 
 export class ElementLists {
   readonly #bytesMax: number;
@@ -68,14 +71,14 @@ export class ElementLists {
     const list = this.#use(head.id) ?? this.#begin(head.id);
     list.mayBeLong = true;
     return (found, isLast) => {
-      for (const storageKey of found) this.#add(head, storageKey);
+      for (const { key, value } of found) this.#add(head, key, value.length);
       list.isWhole ||= isLast;
     };
   }
 
   /** The first row of an element is about to be handed to the storage. */
-  add(element: Place): void {
-    this.#add(headPlaceOf(element), element.storageKey);
+  add(element: Place, rowBytes: number): void {
+    this.#add(headPlaceOf(element), element.storageKey, rowBytes);
   }
 
   /** The row of an element is gone, and no other is on its way. */
@@ -106,14 +109,14 @@ export class ElementLists {
     return list;
   }
 
-  #add(head: Place, storageKey: Buffer): void {
+  #add(head: Place, storageKey: Buffer, rowBytes: number): void {
     const { id } = head;
     const list = this.#use(id);
     if (list === undefined) return;
     const name = nameIn(storageKey, head);
     if (list.names.has(name)) return;
     const bytes = nameBytes + name.length;
-    const isFull = list.names.size === listedMax && !list.mayBeLong;
+    const isFull = list.names.size >= listedMax && (!list.mayBeLong || rowBytes > rowBytesMax);
     if (isFull || list.bytes + bytes > this.#bytesMax / 4) this.#drop(id);
     else {
       list.names.add(name);

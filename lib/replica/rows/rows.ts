@@ -302,7 +302,7 @@ export class Rows implements RowSink<Pending> {
     change: Hash64 = noChange,
   ): Pending {
     const pending = new Pending(place, row, change, this.#committedWith(place, tallies));
-    if (isNew) this.#comes(place);
+    if (isNew) this.#comes(place, row);
     this.#store.writeFor(pending, changes, tallies);
     if (!pending.hasFailed) this.#makeNewest(pending);
     return pending;
@@ -314,7 +314,7 @@ export class Rows implements RowSink<Pending> {
     const goesOn = writes.length < longMin ? nothing : this.goesOn;
     const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
       goesOn();
-      if (isNew) this.#comes(place);
+      if (isNew) this.#comes(place, row);
       return new Pending(place, row, change, this.#committedWith(place, own));
     });
     const done = new Deferred<void>();
@@ -345,10 +345,10 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** The first row of a key or an element is about to be handed to the storage. */
-  #comes(place: Place): void {
+  #comes(place: Place, row: Buffer): void {
     if (place.isElement) {
       if (!this.#filter.mayHoldElements(place)) this.lists.begin(headPlaceOf(place));
-      this.lists.add(place);
+      this.lists.add(place, row.length);
     }
     this.#remember(place);
   }
