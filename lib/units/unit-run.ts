@@ -49,10 +49,6 @@ const readOnly = {
 
 /** Keys of one unit. */
 const keysMax = 1_000_000;
-/** What one unit writes. A few short commands can make more, and storing it takes thrice that. */
-const writtenBytesMax = 1024 ** 3;
-const tooLarge =
-  'ERR the transaction or script would write more than 1 GB, and has changed nothing';
 
 /** The result of one run: the answer, or what must be waited for. */
 type Turn<T> = { readonly value: Later<T> } | { readonly lacks: Later<void> };
@@ -105,8 +101,8 @@ export class UnitRun<T> {
       if (unit.isVoid) throw notHere;
       unit.counts();
       if (unit.failure !== undefined) throw unit.failure;
+      view.written.check();
       const { changed, flushes } = view;
-      if (changed.length > 1 && bytesOf(changed) > writtenBytesMax) throw new RedisError(tooLarge);
       const isReader = changed.length + flushes.size === 0;
       const drafts = isReader ? view.allDrafts : view.drafts;
       const { comesFirst } = unit;
@@ -170,12 +166,6 @@ export class UnitRun<T> {
     this.#ground.awaits?.(answers, places.size);
     return answers;
   }
-}
-
-function bytesOf(changed: readonly Draft[]): number {
-  let sum = 0;
-  for (const { record } of changed) for (const { bytes } of record.siblings) sum += bytes.length;
-  return sum;
 }
 
 /** Up to so many are compared with each other, which needs no text of their keys. */

@@ -42,6 +42,7 @@ import { KeyElements, type UnitChanges } from './key-elements.ts';
 import { PatchedValues, patchOf } from './patched-values.ts';
 import { remedyFor, unseenCollection } from './reconciling.ts';
 import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
+import { WrittenBytes } from './written-bytes.ts';
 
 /** Keys that a void run may ask for, or as many as it is known to need. */
 const guessesMin = 10_000;
@@ -71,6 +72,7 @@ const noneTaken: readonly Taken[] = [];
 export class UnitView implements Coordinator, UnitChanges {
   /** Keys whose rows have to be loaded before the unit can run. */
   readonly missing: Place[] = [];
+  readonly written = new WrittenBytes();
   readonly #ground: Ground;
   readonly #openDraft: OpenDraft;
   readonly #unit: Pick<Unit, 'once'>;
@@ -392,6 +394,7 @@ export class UnitView implements Coordinator, UnitChanges {
       if (!collection.follow(record.vv)) collection.isDoubtful = true;
     }
     draft.change(record);
+    this.written.add(record, before);
   }
 
   #follow<T>(draft: Draft, { record, result }: Decision<T>, undo?: () => void): T {

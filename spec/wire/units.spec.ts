@@ -238,4 +238,18 @@ describe('a transaction that would write more than a gigabyte', () => {
     expect(String(answers[0])).to.match(/more than 1 GB/);
     expect(answers[1]).to.equal(0);
   });
+
+  it('is none that changes one long string in place thousands of times', async () => {
+    const client = new Redis(server().port, '127.0.0.1');
+    await client.setrange('long', 2 ** 20, 'x');
+    const changes = Array.from({ length: 1500 }, (_, at) => [
+      ['append', 'long', 'x'],
+      ['setbit', 'long', at, 1],
+      ['expire', 'long', 1000 + at],
+    ]);
+    await client.multi(changes.flat()).exec().catch(String);
+    const count = await client.bitcount('long', 0, 1000);
+    client.disconnect();
+    expect(count).to.equal(1500);
+  });
 });
