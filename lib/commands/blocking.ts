@@ -300,7 +300,7 @@ export function popsFromKeys(
 /** `name timeout numkeys key [key ...] ...`: BLMPOP and its like. */
 export function popsFromCountedKeys(line: string, pop: Handler): Handler {
   const keysOf = (args: readonly Buffer[]): readonly Buffer[] => countedKeys(args, 2);
-  const alone = aloneOfCounted(2, keysOf);
+  const alone = aloneOfCounted(2);
   return blocking({
     ...pops,
     attempt: popsFromFirst(keysOf, pop, alone),

@@ -37,13 +37,13 @@ export function popsFromFirst(keysOf: Keys, pop: Handler, alone: Alone): Handler
   });
 }
 
-/** For requests of the form `... numkeys key [key ...] ...`. */
-export function aloneOfCounted(countAt: number, keysOf: Keys): Alone {
+/** For requests of the form `... numkeys key [key ...] ...` that have been checked. */
+export function aloneOfCounted(countAt: number): Alone {
   return (args, at) => [
     ...args.slice(0, countAt),
     Buffer.from('1'),
     args[countAt + 1 + at] as Buffer,
-    ...args.slice(countAt + 1 + keysOf(args).length),
+    ...args.slice(countAt + 1 + Number(String(args[countAt]))),
   ];
 }
 

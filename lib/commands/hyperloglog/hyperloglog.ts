@@ -49,11 +49,7 @@ function sketchesAt(call: Call, keys: readonly Buffer[]): Later<readonly Sketch[
 /** The highest rank of each register. */
 function merged(sketches: readonly Sketch[]): Uint8Array {
   const registers = new Uint8Array(registerCount);
-  for (const { registers: ranks } of sketches) {
-    for (let at = 0; at < registerCount; at += 1) {
-      registers[at] = Math.max(byteAt(registers, at), byteAt(ranks, at));
-    }
-  }
+  for (const sketch of sketches) sketch.mergeInto(registers);
   return registers;
 }
 

@@ -10,7 +10,7 @@ import { byteAt } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { observed } from './element-hash.ts';
 import { estimated } from './estimate.ts';
-import { expanded, noRanks, raised, registerCount, sparseRankMax } from './sparse.ts';
+import { mergeRuns, noRanks, raised, registerCount, sparseRankMax } from './sparse.ts';
 
 const magic = Buffer.from('HYLL');
 const headerBytes = 16;
@@ -45,11 +45,16 @@ export class Sketch {
 
   /** The rank of each. Throws if they are damaged. */
   get registers(): Uint8Array {
-    const registers = this.isDense
-      ? denseRanks(this.#bytes)
-      : expanded(this.#bytes.subarray(headerBytes));
-    if (registers === undefined) throw new RedisError(corrupt);
+    const registers = new Uint8Array(registerCount);
+    this.mergeInto(registers);
     return registers;
+  }
+
+  /** Raises these registers to its own ranks. Throws if those are damaged. */
+  mergeInto(registers: Uint8Array): void {
+    if (this.isDense) mergeDense(this.#bytes, registers);
+    else if (!mergeRuns(this.#bytes.subarray(headerBytes), registers))
+      throw new RedisError(corrupt);
   }
 
   /** How many different elements were added, roughly. */
@@ -104,10 +109,10 @@ function isSketch(bytes: Buffer): boolean {
   );
 }
 
-function denseRanks(bytes: Buffer): Uint8Array {
-  const ranks = new Uint8Array(registerCount);
-  for (let at = 0; at < registerCount; at += 1) ranks[at] = denseRank(bytes, at);
-  return ranks;
+function mergeDense(bytes: Buffer, registers: Uint8Array): void {
+  for (let at = 0; at < registerCount; at += 1) {
+    registers[at] = Math.max(byteAt(registers, at), denseRank(bytes, at));
+  }
 }
 
 function denseRank(bytes: Buffer, register: number): number {

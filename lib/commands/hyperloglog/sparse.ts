@@ -38,18 +38,19 @@ function run(rank: number, length: number): readonly number[] {
 /** All registers with rank 0. */
 export const noRanks: Buffer = Buffer.from(run(0, registerCount));
 
-/** The rank of each register; undefined: the runs are not those of a sketch. */
-export function expanded(runs: Buffer): Uint8Array | undefined {
-  const registers = new Uint8Array(registerCount);
+/** Raises these registers to the ranks of the runs. False: they are not those of a sketch. */
+export function mergeRuns(runs: Buffer, registers: Uint8Array): boolean {
   let register = 0;
   for (let at = 0; at < runs.length; ) {
     const { bytes, length, rank } = runAt(runs, at);
-    if (register + length > registerCount) return undefined;
-    if (rank > 0) registers.fill(rank, register, register + length);
+    if (register + length > registerCount) return false;
+    for (let one = register; rank > 0 && one < register + length; one += 1) {
+      registers[one] = Math.max(registers[one] ?? 0, rank);
+    }
     register += length;
     at += bytes;
   }
-  return register === registerCount ? registers : undefined;
+  return register === registerCount;
 }
 
 /**

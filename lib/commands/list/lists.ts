@@ -66,7 +66,7 @@ const lmpop = popsFromFirst(
     const popped = popFirst(call, popRequest(args, 1, ends));
     return popped === undefined ? nullArray : [own(popped.key), bulksOf(popped.items)];
   },
-  aloneOfCounted(1, keysOfPop),
+  aloneOfCounted(1),
 );
 
 const checkRanks = (args: readonly Buffer[]): unknown => ranksOf(args, 0);

@@ -126,8 +126,9 @@ function ordered(
     return needsOrder ? directed(sortedPaced(call, items, compare), request) : items;
   }
   if (by !== undefined) need(call, [by], items);
+  const weightOf = by && valuesBy(call, by);
   const weighed = mapPaced(call, items, (item) => {
-    const weight = by === undefined ? item : valueAt(call, by, item);
+    const weight = weightOf === undefined ? item : weightOf(item);
     return { item, weight, score: isAlphabetic ? 0 : scoreOf(weight) };
   });
   const order = isAlphabetic
@@ -178,9 +179,22 @@ function outputOf(
 ): readonly (string | undefined)[] {
   if (gets.length === 0) return items;
   need(call, gets, items);
-  return items.flatMap((item) =>
-    gets.map((pattern) => (pattern.text === '#' ? item : valueAt(call, pattern, item))),
+  const getters = gets.map((pattern) =>
+    pattern.text === '#' ? undefined : valuesBy(call, pattern),
   );
+  return items.flatMap((item) => getters.map((get) => (get === undefined ? item : get(item))));
+}
+
+/** Longer values are copied once, however many equal items name them. */
+const sharedCharsMin = 1000;
+
+function valuesBy(call: Call, pattern: Pattern): (item: string) => string | undefined {
+  const long = new Map<string, string>();
+  return (item) => {
+    const value = long.get(item) ?? valueAt(call, pattern, item);
+    if (value !== undefined && value.length >= sharedCharsMin) long.set(item, value);
+    return value;
+  };
 }
 
 /** The keys that these patterns name for the elements are loaded together. */

@@ -56,7 +56,7 @@ const keysOfPop = (args: readonly Buffer[]): readonly Buffer[] => countedKeys(ar
 export const zmpop: Handler = popsFromFirst(
   keysOfPop,
   (call, args) => popFirst(call, popRequest(args, 1, popEnds)),
-  aloneOfCounted(1, keysOfPop),
+  aloneOfCounted(1),
 );
 
 export function zpop(end: PopEnd): Handler {
