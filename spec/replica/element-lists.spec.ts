@@ -51,6 +51,17 @@ describe('the lists of elements', () => {
     expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
   });
 
+  it('are not learnt of a large key, also if its rows go meanwhile', () => {
+    const lists = new ElementLists(1e6);
+    const learnt = lists.learn(placeOf('large'));
+    for (let name = 0; name <= 20_000; name += 1) {
+      const element = elementOf('large', name);
+      learnt([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
+      lists.remove(element);
+    }
+    expect(lists.countOf(placeOf('large'))).to.equal(undefined);
+  });
+
   it('name every stored element, whatever comes while they are read and commits fail', async () => {
     const does = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
     const step = fc.record({ does, name: fc.nat(4), ms: fc.nat(2) });

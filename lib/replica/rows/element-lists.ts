@@ -16,6 +16,8 @@ import type { Put } from '../../storage/storage.ts';
 export const listedMax = 128;
 /** A long list takes no larger rows: hundreds of its rows are read at a time. */
 const rowBytesMax = 8192;
+/** A key in which more rows are found gets no list: most such searches follow a DEL. */
+const learntMax = 20_000;
 
 /** The memory of a list and of a name beside their characters, roughly. */
 const listBytes = 200;
@@ -70,7 +72,13 @@ export class ElementLists {
   learn(head: Place): Learnt {
     const list = this.#use(head.id) ?? this.#begin(head.id);
     list.mayBeLong = true;
+    let count = 0;
     return (found, isLast) => {
+      count += found.length;
+      if (count > learntMax) {
+        this.#drop(head.id);
+        return;
+      }
       for (const { key, value } of found) this.#add(head, key, value.length);
       list.isWhole ||= isLast;
     };
