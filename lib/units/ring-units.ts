@@ -93,7 +93,7 @@ export class RingUnits implements Units {
     return unit.answer;
   }
 
-  /** Those that may share a read run together, the others one by one. */
+  /** Those that may share a read run together, up to `sharersMax`; the others one by one. */
   #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
     const endAt = all.findIndex(({ isAlone }, at) => isAlone || at === sharersMax);
     if (endAt < 0) return this.#serve(all, has);

@@ -122,7 +122,7 @@ export class Rows implements RowSink<Pending> {
 
   /**
    * As `glance`, for the rows of all elements of a key, in the order of the storage. undefined if
-   * the key has no list, or one of them is not in memory.
+   * the key has no short list, or one of them is not in memory.
    */
   glanceElements(head: Place): readonly Put[] | undefined {
     const places = this.lists.placesOf(head);
