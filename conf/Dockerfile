@@ -34,9 +34,11 @@ VOLUME /data
 
 # Clients, and other nodes.
 EXPOSE 6379 16379
-# A node that cannot serve answers PING with an error. One that wants a password, or another user,
-# says so before that.
-HEALTHCHECK --interval=5s --timeout=3s --start-period=30s \
-  CMD ["node", "-e", "require('node:net').connect(6379).on('data', (reply) => process.exit(/^([+]PONG|-NO(AUTH|PERM))/.test(reply) ? 0 : 1)).write('PING\\r\\n')"]
+# The server reports its readiness on this socket, whatever its ports, passwords and TLS settings.
+# /dev/shm is writable for any --user and with --read-only. Nodes that share it (--ipc, or one pod)
+# need different paths.
+ENV REDYNAMO_HEALTH_SOCKET=/dev/shm/redynamo-health.sock
+HEALTHCHECK --interval=5s --timeout=10s --start-period=30s \
+  CMD ["node", "/app/dist/health-check.js"]
 
 ENTRYPOINT ["sh", "/app/entrypoint.sh"]

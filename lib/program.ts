@@ -119,7 +119,8 @@ async function serve(answerSignals: (answers: Answers) => void): Promise<void> {
     ignore: () => {},
   });
 
-  node = await launch(config, log, { shutdown: () => stop('SHUTDOWN'), failed: fail });
+  const ends = { shutdown: () => stop('SHUTDOWN'), failed: fail };
+  node = await launch(config, log, ends, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });
   if (log.fault !== undefined) complain(`log lines have to wait: ${log.fault.message}`);
   tellServiceManager('READY=1', log);

@@ -15,5 +15,6 @@ bundle() {
 bundle lib/main.ts lib/index.ts lib/local-ring/main.ts \
   --format=esm --splitting --outdir=dist --outbase=lib --chunk-names='parts/[name]-[hash]'
 bundle lib/index.ts lib/program.ts --format=cjs --outdir=dist/commonjs --out-extension:.js=.cjs
+bundle lib/launch/health-check.ts --format=esm --outfile=dist/health-check.js
 cp dist/index.d.ts dist/commonjs/index.d.cts
 chmod +x dist/main.js

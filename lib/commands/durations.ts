@@ -1,4 +1,6 @@
 const bucketCount = 32;
+/** The last bucket also counts everything that took longer than this. */
+const lastBucketUs = 2 ** (bucketCount - 1);
 
 /** How often something took how long. The upper ends of the buckets are powers of two, in us. */
 export class Durations {
@@ -7,8 +9,8 @@ export class Durations {
   sumMs = 0;
 
   add(ms: number): void {
-    const bucket = 32 - Math.clz32(Math.max(0, Math.ceil(ms * 1000) - 1));
-    const at = Math.min(bucket, bucketCount - 1);
+    const us = Math.min(Math.ceil(ms * 1000), lastBucketUs);
+    const at = 32 - Math.clz32(Math.max(0, us - 1));
     this.#counts ??= new Float64Array(bucketCount);
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
     this.sumMs += ms;
@@ -23,6 +25,15 @@ export class Durations {
       if (count > 0) buckets.push([2 ** at, sum]);
     }
     return buckets;
+  }
+
+  /** Cumulative counts of all buckets, including empty ones. The last bound is infinite. */
+  allBuckets(): readonly (readonly [atMostUs: number, count: number])[] {
+    let sum = 0;
+    return Array.from({ length: bucketCount }, (_, at) => {
+      sum += this.#counts?.[at] ?? 0;
+      return [at === bucketCount - 1 ? Number.POSITIVE_INFINITY : 2 ** at, sum];
+    });
   }
 
   /** What so many percent took at most: the upper end of a bucket. */

@@ -73,7 +73,7 @@ export const directives: readonly OwnDirective[] = [
     name: 'metrics-port',
     default: '0',
     ...integer(0, 65535),
-    summary: 'Port for HTTP: /metrics for Prometheus, /health for load balancers; 0 means none.',
+    summary: 'HTTP port for /metrics and the probes /livez, /readyz and /health; 0 means none.',
   },
   {
     name: 'protected-mode',

@@ -18,12 +18,13 @@ import type { Log, System } from '../runtime/ports.ts';
 import { memoryMaxBytes, openFilesMax, processFacts } from '../runtime/process-view.ts';
 import { realSystem } from '../runtime/system.ts';
 import { ClientRegistry } from '../server/client-registry.ts';
-import type { MetricsServer } from '../server/metrics-server.ts';
+import type { TlsOptions } from '../server/listeners.ts';
 import { RespServer, type RespServerOptions } from '../server/resp-server.ts';
 import { LevelStorage } from '../storage/level/level-storage.ts';
 import { BufferedStorage } from '../storage/log/buffered-storage.ts';
 import { PeerTransport } from '../transport/peer-transport.ts';
 import { TcpSockets } from '../transport/tcp-sockets.ts';
+import { Monitoring } from './monitoring.ts';
 import { fitCache, fitMaxclients } from './system-limits.ts';
 
 /** The build puts it in, so that the package works inside the bundle of an application too. */
@@ -47,8 +48,16 @@ export interface LaunchedNode {
   stop(): Promise<void>;
 }
 
-/** Settles once clients are served: a node that looks for its ring waits for that. */
-export async function launch(config: Config, log: Log, ends: Ends): Promise<LaunchedNode> {
+/**
+ * Settles once clients are served: a node that looks for its ring waits for that. `healthSocket` is
+ * the path of a Unix socket on which to answer health checks.
+ */
+export async function launch(
+  config: Config,
+  log: Log,
+  ends: Ends,
+  healthSocket?: string,
+): Promise<LaunchedNode> {
   logOddities(config, log);
   const directory = dataDirectory(config);
   fitMaxclients(config, openFilesMax(), log);
@@ -60,11 +69,10 @@ export async function launch(config: Config, log: Log, ends: Ends): Promise<Laun
   const facts = processFacts();
   let node: Node | undefined;
   let peerPort = 0;
-  let metrics: MetricsServer | undefined;
-  const metricsPort = config.number('metrics-port');
+  const monitoring = new Monitoring({ config, users, log, version });
 
   const dispatch = new SwitchingDispatch();
-  const ways = waysIn(config);
+  const ways = waysIn(config, monitoring);
   const port = ways.port || ways.tls?.port || 0;
   const around = { registry: clients, settings: config, users, system };
   const server = new RespServer(dispatch, around, ways);
@@ -84,41 +92,47 @@ export async function launch(config: Config, log: Log, ends: Ends): Promise<Laun
       clientPort: port || server.port,
       process: () => ({ ...facts(), configFile: config.file }),
       shutdown: () => ends.shutdown(),
-      restart: () => switchToNextNode().catch((error: unknown) => ends.failed(error)),
+      restart: () =>
+        switchToNextNode().then(
+          () => monitoring.setNode(node),
+          (error: unknown) => ends.failed(error),
+        ),
     });
     peerPort = transport.port;
     return started;
   };
   /** The first one, or another one on what the last one leaves. */
   const switchToNextNode = async (): Promise<void> => {
+    monitoring.setNode(undefined);
     releaseClients(clients);
     node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(startNode));
   };
+  let stopped: Promise<void> | undefined;
+  const stop = (): Promise<void> => {
+    monitoring.stopping();
+    stopped ??= server
+      .close()
+      .then(() => node?.stop())
+      .finally(() => monitoring.close());
+    return stopped;
+  };
   try {
+    await monitoring.listen(healthSocket);
     // The ring hears the port from the start. No client can know it yet.
     if (ways.port === 0) await server.listen();
     await switchToNextNode();
     if (ways.port !== 0) await server.listen();
-    if (metricsPort > 0) {
-      // Few nodes need HTTP and the format of Prometheus, which take a while to load.
-      const { serveMetrics } = await import('../server/metrics-server.ts');
-      metrics = await serveMetrics(config, metricsPort, () => node?.measure());
-    }
+    monitoring.setNode(node);
   } catch (error) {
-    await server.close();
-    await node?.stop();
+    await stop();
     throw error;
   }
-  let stopped: Promise<void> | undefined;
   return {
     port: server.port,
     get peerPort() {
       return peerPort;
     },
-    stop: () => {
-      stopped ??= Promise.all([metrics?.close(), server.close()]).then(() => node?.stop());
-      return stopped;
-    },
+    stop,
   };
 }
 
@@ -138,15 +152,20 @@ function usersOf(config: Config, { hashes, log }: System): Users {
 }
 
 /** Where clients come in. As in Redis, `port 0` beside another way means that one alone. */
-function waysIn(config: Config): RespServerOptions {
+function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
   const port = config.number('port');
   const tlsPort = config.number('tls-port');
   const hasSocket = config.text('unixsocket') !== '';
+  const loadTls = (): TlsOptions => {
+    const options = tlsOptions(config);
+    monitoring.tlsLoaded(options);
+    return options;
+  };
   return {
     binds: config.text('bind').split(' '),
     ...((port > 0 || (tlsPort === 0 && !hasSocket)) && { port }),
     ...(tlsPort > 0 && {
-      tls: { port: tlsPort, options: () => tlsOptions(config) },
+      tls: { port: tlsPort, options: loadTls },
     }),
     ...(hasSocket && {
       unixSocket: {

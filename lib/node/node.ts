@@ -5,12 +5,11 @@
 import { HashTrees } from '../antientropy/hash-trees.ts';
 import { restoreTrees, type Shelf, saveTrees } from '../antientropy/saved-trees.ts';
 import { StoreError } from '../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
+import { Deferred, nothing, outcomeOf } from '../base/later.ts';
 import { StampClock } from '../causal/stamp-clock.ts';
 import type { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import type { Dispatch } from '../commands/dispatch.ts';
 import type { Clients, ProcessView, Traffic } from '../commands/ports.ts';
-import type { Measures } from '../commands/server/measures.ts';
 import type { Users } from '../commands/users.ts';
 import type { Config } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';
@@ -19,6 +18,7 @@ import { includes, readCommon } from '../coordinator/succession/capabilities.ts'
 import { type Belonging, Founding } from '../membership/founding.ts';
 import { RingClock } from '../membership/ring-clock.ts';
 import type { Topology } from '../membership/topology.ts';
+import type { NodeSnapshot } from '../monitoring/snapshot.ts';
 import type { PubSub } from '../pubsub/pubsub.ts';
 import { census } from '../replica/census.ts';
 import { FoundKeys } from '../replica/collections/found-keys.ts';
@@ -41,6 +41,7 @@ import { Coordination } from './coordination.ts';
 import { warnOfHiddenKeys } from './hidden-keys.ts';
 import { keptLibraryNames } from './library-names.ts';
 import { Losses } from './losses.ts';
+import { metricsCollector } from './metrics-collector.ts';
 import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 import { appendfsyncOf, recordCacheBytes } from './storage-settings.ts';
@@ -67,7 +68,9 @@ export interface NodePorts {
 export interface Node {
   readonly dispatch: Dispatch;
   /** For metrics. */
-  measure(): Later<Measures>;
+  measure(): Promise<NodeSnapshot>;
+  /** Undefined if the node is ready for clients. */
+  notReadyReason(): string | undefined;
   /** Settles when the background check of the storage is through. */
   readonly verified: PromiseLike<unknown>;
   stop(): Promise<void>;
@@ -141,7 +144,8 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
 
   return {
     dispatch,
-    measure: () => dispatch.measure(),
+    measure: metricsCollector(anatomy, dispatch, storage.files),
+    notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
     stop: () => stop(anatomy, shelf),
   };

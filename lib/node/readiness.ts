@@ -49,8 +49,13 @@ export class Readiness {
    * the next one may be restarted.
    */
   get isServing(): boolean {
+    return this.notReadyReason === undefined;
+  }
+
+  /** Why `isServing` is false; undefined if it is true. */
+  get notReadyReason(): string | undefined {
     this.#isFound ||=
       this.#coordination.isFound || this.#clock.monotonicMs() - this.#startedAtMs >= findingMs;
-    return this.#isFound && this.outage === undefined;
+    return this.outage ?? (this.#isFound ? undefined : 'connecting to the other members');
   }
 }

@@ -26,7 +26,12 @@ export function refusal(
   isTrusted: boolean,
 ): string | undefined {
   if (clientsCount >= settings.number('maxclients')) return tooManyClients;
-  return settings.number('protected-mode') === 1 && !isTrusted ? protectedMode : undefined;
+  return isDenied(settings, isTrusted) ? protectedMode : undefined;
+}
+
+/** True if protected mode refuses the connection. See `refusal` for `isTrusted`. */
+export function isDenied(settings: Settings, isTrusted: boolean): boolean {
+  return settings.number('protected-mode') === 1 && !isTrusted;
 }
 
 /**

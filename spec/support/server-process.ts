@@ -276,6 +276,7 @@ const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
   'redis-benchmark': ['redis-benchmark', '--version'],
   'python3-redis': ['/usr/bin/python3', '-c', 'import redis'],
   ip: ['ip', '-V'],
+  promtool: ['promtool', '--version'],
   prlimit: ['prlimit', '--version'],
   'mkfs.ext4': ['mkfs.ext4', '-V'],
 };

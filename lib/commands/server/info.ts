@@ -47,19 +47,10 @@ export function info(call: Call, args: readonly Buffer[]): Later<Reply> {
   return after(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
 }
 
-/** Every field that is a number, and the counts of the databases. */
-export function numbersOf(call: Call): Later<readonly (readonly [string, number])[]> {
-  const all = Object.values(sections).filter(({ onlyOnDemand }) => onlyOnDemand !== true);
-  return after(
-    Promise.all(all.map(({ fields }) => fields(call))),
-    (ready) =>
-      ready.flat().flatMap(([name, value]) => {
-        const counts = [...`${value}`.matchAll(/(keys|expires)=(\d+)/g)];
-        if (counts.length > 0)
-          return counts.map(([, what, sum]) => [`${name}_${what}`, Number(sum)]);
-        return value !== '' && Number.isFinite(Number(value)) ? [[name, Number(value)]] : [];
-      }) as (readonly [string, number])[],
-  );
+/** The fields of a plain INFO that this node can report without querying its peers. */
+export async function localFields(call: Call): Promise<InfoFields> {
+  const local = chosenSections([]).filter(({ fields }) => fields !== keyspaceFields);
+  return (await Promise.all(local.map(({ fields }) => fields(call)))).flat();
 }
 
 function chosenSections(names: readonly string[]): readonly Section[] {
@@ -186,15 +177,27 @@ function cpuFields({ ports }: Call): InfoFields {
   ];
 }
 
-/** One line for each database that has keys. */
-async function keyspaceFields({ ports, coordinator }: Call): Promise<InfoFields> {
+export interface KeyCounts {
+  readonly db: number;
+  readonly keys: number;
+  readonly expires: number;
+}
+
+/** Counts the keys of each non-empty database. In a ring this queries the other members. */
+export async function countKeys({ ports, coordinator }: Call): Promise<readonly KeyCounts[]> {
   const length = isCluster(ports) ? 1 : ports.settings.number('databases');
   const databases = Array.from({ length }, (_, db) => db);
   const counts = await Promise.all(databases.map((db) => coordinator.counts(db)));
   return counts
     .map(({ keys, expires }, db) => ({ db, keys, expires }))
-    .filter(({ keys }) => keys > 0)
-    .map(({ db, keys, expires }) => [`db${db}`, `keys=${keys},expires=${expires},avg_ttl=0`]);
+    .filter(({ keys }) => keys > 0);
+}
+
+async function keyspaceFields(call: Call): Promise<InfoFields> {
+  return (await countKeys(call)).map(({ db, keys, expires }) => [
+    `db${db}`,
+    `keys=${keys},expires=${expires},avg_ttl=0`,
+  ]);
 }
 
 function commandStatistics({ commands }: Call): InfoFields {

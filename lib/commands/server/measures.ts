@@ -1,24 +1,23 @@
-/** The numbers of INFO and the times of commands, for metrics. */
-import { after, type Later } from '../../base/later.ts';
+/** The command layer's contribution to `/metrics`. */
 import type { Call } from '../command.ts';
-import type { Durations } from '../durations.ts';
-import { numbersOf } from './info.ts';
+import type { CommandCounters } from '../statistics.ts';
+import { countKeys, type KeyCounts, localFields } from './info.ts';
 
 export interface Measures {
-  readonly isServing: boolean;
-  /** By the names of INFO; `dbN` are among the keyspaces. */
-  readonly values: readonly (readonly [name: string, value: number])[];
+  /** INFO fields by name, without the keyspace section. */
+  readonly info: ReadonlyMap<string, string | number>;
   readonly errors: readonly (readonly [code: string, count: number])[];
-  readonly commands: readonly { readonly name: string; readonly durations: Durations }[];
+  /** Commands that were called or rejected at least once. */
+  readonly commands: readonly { readonly fullName: string; readonly counters: CommandCounters }[];
+  /** The keyspace section. It is separate because it queries the other members. */
+  countKeys(): Promise<readonly KeyCounts[]>;
 }
 
-export function measure(call: Call): Later<Measures> {
-  return after(numbersOf(call), (values) => ({
-    isServing: values.some(([name, value]) => name === 'serving' && value === 1),
-    values,
+export async function measure(call: Call): Promise<Measures> {
+  return {
+    info: new Map(await localFields(call)),
     errors: call.statistics.errorsByCode(),
-    commands: call.commands.all
-      .filter(({ counters }) => counters.calls > 0)
-      .map(({ fullName, counters }) => ({ name: fullName, durations: counters.durations })),
-  }));
+    commands: call.commands.all.filter(({ counters }) => counters.calls + counters.rejected > 0),
+    countKeys: () => countKeys(call),
+  };
 }

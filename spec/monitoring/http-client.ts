@@ -1,0 +1,23 @@
+/** Helpers for tests that read `metrics-port`. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { expect } from 'chai';
+
+export async function httpGet(
+  port: number,
+  path: string,
+  options: { localAddress?: string; method?: string } = {},
+): Promise<{ status: number; text: string }> {
+  const sent = request({ host: '127.0.0.1', port, path, agent: false, ...options }).end();
+  const [response] = await once(sent, 'response');
+  const chunks = await response.setEncoding('utf8').toArray();
+  return { status: response.statusCode, text: chunks.join('') };
+}
+
+/** Values by series, without the common prefix: `keys{db="0"}`. */
+export async function scrape(port: number): Promise<Record<string, number>> {
+  const { status, text } = await httpGet(port, '/metrics');
+  expect(status).to.equal(200);
+  const samples = [...text.matchAll(/^redynamo_(.+) (\S+)$/gm)];
+  return Object.fromEntries(samples.map(([, series, value]) => [series, Number(value)]));
+}
