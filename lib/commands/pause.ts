@@ -11,6 +11,8 @@ export class Pause {
   readonly #timers: Timers;
   /** Which commands wait: none, those that may write (scripts too), or all. */
   #mode: 'none' | 'write' | 'all' = 'none';
+  /** SHUTDOWN SAVE holds writes independently of CLIENT PAUSE and UNPAUSE. */
+  #isShuttingDown = false;
   #endAtMs = 0;
   #timer: Timer | undefined;
   #over = new Deferred<void>();
@@ -27,7 +29,7 @@ export class Pause {
   }
 
   get isOn(): boolean {
-    return this.#mode !== 'none';
+    return this.#mode !== 'none' || this.#isShuttingDown;
   }
 
   /** How many connections wait. */
@@ -37,7 +39,7 @@ export class Pause {
 
   /** Whether this command has to wait for `over`. */
   holds(session: Session, mayWrite: boolean): boolean {
-    if (this.#mode === 'none') return false;
+    if (this.#mode === 'none' && !this.#isShuttingDown) return false;
     const held = this.#mode === 'all' || mayWrite || this.#waiting.has(session);
     if (held) this.#waiting.add(session);
     return held;
@@ -55,6 +57,20 @@ export class Pause {
     this.#timer = undefined;
     this.#mode = 'none';
     this.#endAtMs = 0;
+    this.#release();
+  }
+
+  beginShutdown(): void {
+    this.#isShuttingDown = true;
+  }
+
+  cancelShutdown(): void {
+    this.#isShuttingDown = false;
+    this.#release();
+  }
+
+  /** Waiting commands are admitted again, and wait again if another pause still applies. */
+  #release(): void {
     this.#waiting.clear();
     const ended = this.#over;
     this.#over = new Deferred<void>();

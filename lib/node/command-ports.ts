@@ -5,7 +5,7 @@ import { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import { EditLines } from '../commands/edit-lines.ts';
 import { keyEvents } from '../commands/notifier.ts';
 import type { RingChanges as Changes, Ports } from '../commands/ports.ts';
-import { Saves } from '../commands/saves.ts';
+import type { Saves } from '../commands/saves.ts';
 import { placeOfStorageKey } from '../records/place.ts';
 import { WeightedGate } from '../runtime/weighted-gate.ts';
 import { parseDataKey } from '../storage/keys.ts';
@@ -18,10 +18,10 @@ import type { NodePorts } from './node.ts';
 const revivalsMax = 32;
 
 /** Also tells which keys expire: every owner finds out, the first one that is up tells. */
-export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
+export function dispatcherOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Dispatcher {
   const { coordination, replica, sweeper } = anatomy;
   const { coordinator } = coordination.operations;
-  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports));
+  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports, saves));
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isOn) return;
     const { db, key } = parseDataKey(storageKey);
@@ -45,11 +45,10 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts): Dispatcher {
   return dispatch;
 }
 
-function portsOf(anatomy: Anatomy, ports: NodePorts): Ports {
+function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = anatomy;
   const { counts, losses, ringClock, founding } = anatomy;
   const { operations, delegation, refusals } = coordination;
-  const saves = new Saves(system.clock);
   return {
     ...ports,
     files: ports.storage.files,

@@ -10,6 +10,7 @@ import { StampClock } from '../causal/stamp-clock.ts';
 import type { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import type { Dispatch } from '../commands/dispatch.ts';
 import type { Clients, ProcessView, Traffic } from '../commands/ports.ts';
+import { Saves } from '../commands/saves.ts';
 import type { Users } from '../commands/users.ts';
 import type { Config } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';
@@ -130,6 +131,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
   const losses = await Losses.remembered(store, system, () => topology.isSole);
   const libraryNames = await keptLibraryNames(store, system);
+  const saves = await Saves.open(storage.files, system, config.text('dbfilename'));
 
   const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
   const counts = new OperationCounts();
@@ -138,7 +140,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const coordination = await Coordination.create(below);
   const readiness = new Readiness(coordination, store, system.clock);
   const anatomy = { ...below, coordination, readiness };
-  const dispatch = dispatcherOf(anatomy, ports);
+  const dispatch = dispatcherOf(anatomy, ports, saves);
   numberClients(ports.clients, topology);
   await start(anatomy, dispatch, report);
 

@@ -219,16 +219,17 @@ export class Frame {
   #makePorts(): Ports {
     const { clients } = this;
     const system = this.time.system();
+    const files = new SimFiles(system.random, {
+      wait: async () => {},
+      freeBytes: () => 0,
+      takeRoom: nothing,
+    });
     return {
       system,
       settings: this.settings,
       users: usersOf(this.settings),
-      files: new SimFiles(system.random, {
-        wait: async () => {},
-        freeBytes: () => 0,
-        takeRoom: nothing,
-      }),
-      saves: new Saves(system.clock),
+      files,
+      saves: new Saves(files, system),
       longWaits: this.longWaits,
       units: this.units,
       coordinator: this.coordinator,

@@ -8,6 +8,7 @@ import { transactionCommands } from '../connection/transactions.ts';
 import { dumpCommands } from '../dump/dump-commands.ts';
 import { loadCommand } from '../dump/loading.ts';
 import { savingCommands } from '../dump/saving.ts';
+import { shutdownCommand } from '../dump/shutdown.ts';
 import { dynCommands } from '../dynamo/dyn.ts';
 import { keyCommands } from '../generic/keys.ts';
 import { geoCommands } from '../geo/geo.ts';
@@ -49,6 +50,7 @@ export const commandTable: readonly Command[] = [
   ...functionCommands,
   ...serverCommands,
   ...savingCommands,
+  shutdownCommand,
   ...diagnosticCommands,
   ...clusterCommands,
   ...configCommands,

@@ -7,7 +7,7 @@ import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { pageKeysMax } from '../../coordinator/common/coordinator.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../protocol/reply.ts';
-import { type DumpedKey, DumpFileWriter, headBytes, isDumpFile } from '../../rdb/dump-file.ts';
+import { type DumpedKey, DumpFileWriter } from '../../rdb/dump-file.ts';
 import { nextTurn } from '../../runtime/in-turns.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
@@ -23,65 +23,50 @@ const chunkBytes = 256 * 1024;
 /** What PEXPIRETIME answers for a key that is not there. */
 const isMissing = -2;
 
-const save: Handler = (call) => after(write(call), () => ok);
+const save: Handler = (call) => {
+  call.ports.saves.requireIdle();
+  return after(write(call), () => ok);
+};
 
 const bgsave: Handler = (call, args) => {
   const options = new Options(args, 1);
   if (!options.done && !options.take('schedule')) options.refuse();
   if (!options.done) options.refuse();
-  const { settings, system } = call.ports;
-  const file = settings.text('dbfilename');
-  write(call).then(
-    () => system.log.notice('all data is saved', { file }),
-    (error: unknown) => {
-      system.log.warning('the data could not be saved', { file, error: String(error) });
-    },
-  );
+  call.ports.members.requireAll('collections', 'SAVE');
+  call.ports.saves.requireIdle();
+  if (call.unit !== undefined) {
+    // The dump must include the writes of the enclosing transaction.
+    call.unit.onCommit(() => void saveAndLog(call));
+    return new SimpleString('Background saving scheduled');
+  }
+  void saveAndLog(call);
   return new SimpleString('Background saving started');
 };
 
-/** Throws at once if another one is under way, or members cannot run DUMP in a transaction. */
-function write(call: Call): Promise<void> {
-  const { files, members, saves, settings } = call.ports;
-  members.requireAll('collections', 'SAVE');
-  const name = settings.text('dbfilename');
-  return saves.run(async () => {
-    await refuseOthers(call, name);
-    const aside = `${name}.part`;
-    const file = await files.create(aside);
-    try {
-      for await (const chunk of chunksOf(dumpOf(unseen(call)))) await file.append(chunk);
-      await file.sync();
-    } catch (error) {
-      await file.close();
-      await files.remove(aside);
-      throw error;
-    }
-    await file.close();
-    await keepLastWhole(call, name);
-    await files.rename(aside, name);
-  });
-}
-
-/** A node that is alone saves what it can read: the rest may be in the last file alone. */
-async function keepLastWhole({ ports }: Call, name: string): Promise<void> {
-  if (ports.severalMembers || ports.damagedRecords() === 0) return;
-  const file = `${name}.before-damage`;
-  const names = await ports.files.names();
-  if (!names.includes(name) || names.includes(file)) return;
-  await ports.files.rename(name, file);
-  ports.system.log.warning('records are corrupt or lost: the dump before this one is kept', {
-    file,
-  });
-}
-
-/** The directory has files of the node, and whatever else lies there is not to be lost either. */
-async function refuseOthers({ ports: { files } }: Call, name: string): Promise<void> {
-  if (!(await files.names()).includes(name)) return;
-  for await (const head of files.pieces(name, headBytes)) {
-    if (isDumpFile(head)) return;
-    throw new RedisError(`ERR ${name} is there and is no dump: set dbfilename to another name`);
+/** Writes a dump and logs the result. Resolves to false if it failed. */
+export async function saveAndLog(call: Call): Promise<boolean> {
+  const { settings, system } = call.ports;
+  const file = settings.text('dbfilename');
+  try {
+    await write(call);
+    system.log.notice('all data is saved', { file });
+    return true;
+  } catch (error) {
+    system.log.warning('the data could not be saved', { file, error: String(error) });
+    return false;
   }
+}
+
+/** Throws at once if this node refuses reads, or members cannot run DUMP in a transaction. */
+function write(call: Call): Promise<void> {
+  const { ports } = call;
+  ports.members.requireAll('collections', 'SAVE');
+  const refusal = ports.refusal();
+  if (refusal?.of === 'everything') throw new RedisError(refusal.text);
+  return ports.saves.run(ports.settings.text('dbfilename'), {
+    chunks: (id) => chunksOf(dumpOf(unseen(call), id)),
+    isIncomplete: () => !ports.severalMembers && ports.damagedRecords() > 0,
+  });
 }
 
 /** The same bytes in fewer pieces. */
@@ -99,10 +84,10 @@ async function* chunksOf(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   yield Buffer.concat(held);
 }
 
-async function* dumpOf(call: Call): AsyncGenerator<Buffer> {
+async function* dumpOf(call: Call, id: string): AsyncGenerator<Buffer> {
   const { settings, system, version } = call.ports;
   const writer = new DumpFileWriter();
-  yield writer.head(version, system.clock.wallMs());
+  yield writer.head(`${version}+${id}`, system.clock.wallMs());
   const libraries = await commandOf(call, 'function|dump').run(call, []);
   if (!Buffer.isBuffer(libraries)) throw failureOf(libraries);
   yield writer.libraries(libraries);
@@ -195,6 +180,7 @@ export const savingCommands: readonly Command[] = [
     flags: ['admin', 'noscript', 'no_async_loading'],
     summary: 'Begin to write all data to a file that Redis reads',
     syntax: '[SCHEDULE]',
+    takesEffectOnCommit: true,
     handler: bgsave,
   },
   {

@@ -1,8 +1,8 @@
-/** Commands about the node: INFO, TIME, ROLE, SHUTDOWN, DEBUG SLEEP, REPLICAOF NO ONE. */
-import { RedisError, syntaxError } from '../../base/errors.ts';
+/** Commands about the node: INFO, TIME, ROLE, DEBUG SLEEP, REPLICAOF NO ONE. */
+import { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later } from '../../base/later.ts';
-import { noReply, type Reply, SimpleString } from '../../protocol/reply.ts';
-import { isWord, Options } from '../arguments.ts';
+import { type Reply, SimpleString } from '../../protocol/reply.ts';
+import { isWord } from '../arguments.ts';
 import { type Call, type Command, drawn } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
@@ -14,25 +14,6 @@ function time(call: Call): Reply {
   const isKept = (): boolean => call.unit?.hasStrayed === true;
   const nowUs = drawn(call, 'time', () => call.ports.timeUs(), isKept);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
-}
-
-function shutdown({ session, ports }: Call, args: readonly Buffer[]): Reply {
-  const words = { nosave: false, save: false, now: false, force: false, abort: false };
-  const options = new Options(args, 1);
-  while (!options.done) {
-    if (options.take('nosave')) words.nosave = true;
-    else if (options.take('save')) words.save = true;
-    else if (options.take('now')) words.now = true;
-    else if (options.take('force')) words.force = true;
-    else if (options.take('abort')) words.abort = true;
-    else options.refuse();
-  }
-  const others = words.nosave || words.save || words.now || words.force;
-  if ((words.abort && others) || (words.nosave && words.save)) throw new RedisError(syntaxError);
-  if (words.abort) throw new RedisError('ERR No shutdown in progress.');
-  session.closing = true;
-  ports.shutdown();
-  return noReply;
 }
 
 const debugNotAllowed =
@@ -128,16 +109,6 @@ export const serverCommands: readonly Command[] = [
     summary: 'Return the role of the instance in the context of replication',
     syntax: '',
     handler: () => ['master', 0, []],
-  },
-  {
-    ...common,
-    name: 'shutdown',
-    arity: -1,
-    flags: ['admin', 'noscript', 'loading', 'stale', 'no_multi', 'allow_busy'],
-    since: '1.0.0',
-    summary: 'Stop the node cleanly; everything acknowledged is on the disk when it ends',
-    syntax: '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]',
-    handler: shutdown,
   },
   {
     ...common,

@@ -157,7 +157,7 @@ describe('server commands', () => {
   });
 
   it('SHUTDOWN begins the clean stop and answers nothing', () => {
-    for (const line of ['shutdown', 'shutdown nosave', 'SHUTDOWN SAVE NOW FORCE']) {
+    for (const line of ['shutdown', 'shutdown nosave', 'SHUTDOWN NOSAVE NOW FORCE']) {
       const frame = new Frame();
       const session = frame.connect();
       expect(frame.now(session, line)).to.equal(undefined);

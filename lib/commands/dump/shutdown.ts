@@ -1,0 +1,66 @@
+/**
+ * SHUTDOWN. Acknowledged writes are durable without a dump, so one is written only for SAVE. As in
+ * Redis, the node keeps running if that dump fails, unless FORCE is given.
+ */
+import { RedisError, syntaxError } from '../../base/errors.ts';
+import type { Later } from '../../base/later.ts';
+import { noReply, ok, type Reply } from '../../protocol/reply.ts';
+import { Options } from '../arguments.ts';
+import type { Call, Command } from '../command.ts';
+import { saveAndLog } from './saving.ts';
+
+function shutdown(call: Call, args: readonly Buffer[]): Later<Reply> {
+  const words = { nosave: false, save: false, now: false, force: false, abort: false };
+  const options = new Options(args, 1);
+  while (!options.done) {
+    if (options.take('nosave')) words.nosave = true;
+    else if (options.take('save')) words.save = true;
+    else if (options.take('now')) words.now = true;
+    else if (options.take('force')) words.force = true;
+    else if (options.take('abort')) words.abort = true;
+    else options.refuse();
+  }
+  const others = words.nosave || words.save || words.now || words.force;
+  if ((words.abort && others) || (words.nosave && words.save)) throw new RedisError(syntaxError);
+  if (words.abort) return abort(call);
+  return words.save ? saveAndStop(call, words.force) : stop(call);
+}
+
+async function saveAndStop(call: Call, force: boolean): Promise<Reply> {
+  const { session, ports, pause } = call;
+  const { pendingShutdowns } = ports.saves;
+  pendingShutdowns.add(session.id);
+  // A single node's final dump must hold every acknowledged write. A ring keeps taking writes.
+  if (!ports.severalMembers) pause.beginShutdown();
+  const isSaved = await saveAndLog(call);
+  const isAborted = !pendingShutdowns.delete(session.id);
+  if (!isAborted && (isSaved || force)) return stop(call);
+  if (pendingShutdowns.size === 0) pause.cancelShutdown();
+  throw new RedisError('ERR Errors trying to SHUTDOWN. Check logs.');
+}
+
+function abort({ ports, pause }: Call): Reply {
+  const { pendingShutdowns } = ports.saves;
+  if (pendingShutdowns.size === 0) throw new RedisError('ERR No shutdown in progress.');
+  pendingShutdowns.clear();
+  pause.cancelShutdown();
+  ports.system.log.notice('shutdown aborted');
+  return ok;
+}
+
+function stop({ session, ports }: Call): Reply {
+  session.closing = true;
+  ports.shutdown();
+  return noReply;
+}
+
+export const shutdownCommand: Command = {
+  group: 'server',
+  name: 'shutdown',
+  arity: -1,
+  flags: ['admin', 'noscript', 'loading', 'stale', 'no_multi', 'allow_busy'],
+  since: '1.0.0',
+  summary: 'Stop the node cleanly; everything acknowledged is on the disk when it ends',
+  syntax: '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]',
+  handler: shutdown,
+};

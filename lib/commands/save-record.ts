@@ -1,0 +1,50 @@
+/**
+ * The `last-save` file: when this node last wrote a dump, and which dumps it may replace.
+ *
+ *   {"version": 1, "savedAtMs": wall clock, "dumps": [[file name, dump id], ...]}
+ *
+ * Losing the file is safe: existing dumps are then kept instead of replaced.
+ */
+export interface SaveRecord {
+  readonly savedAtMs: number;
+  /** The latest dump written under each name, oldest first. */
+  readonly dumps: readonly (readonly [name: string, id: string])[];
+}
+
+export const saveRecordName = 'last-save';
+export const dumpIdBytes = 8;
+
+const version = 1;
+/** Bounds the file when every backup gets a new name. */
+const dumpsMax = 1000;
+
+export function withDump(
+  record: SaveRecord | undefined,
+  name: string,
+  id: string,
+  savedAtMs: number,
+): SaveRecord {
+  const others = record?.dumps.filter(([other]) => other !== name) ?? [];
+  return { savedAtMs, dumps: [...others.slice(1 - dumpsMax), [name, id]] };
+}
+
+export function encodeSaveRecord(record: SaveRecord): Buffer {
+  return Buffer.from(`${JSON.stringify({ version, ...record })}\n`);
+}
+
+/** Returns undefined if the file is damaged or has an unknown version. */
+export function decodeSaveRecord(bytes: Buffer): SaveRecord | undefined {
+  try {
+    const { version: found, savedAtMs, dumps } = JSON.parse(bytes.toString());
+    const isValid = found === version && Number.isSafeInteger(savedAtMs) && dumps.every(isDump);
+    return isValid ? { savedAtMs, dumps } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function isDump(entry: unknown): boolean {
+  if (!Array.isArray(entry)) return false;
+  const [name, id] = entry;
+  return typeof name === 'string' && typeof id === 'string' && id.length === 2 * dumpIdBytes;
+}
