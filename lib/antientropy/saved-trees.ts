@@ -37,7 +37,8 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
   let at = row.writeIntBE(sums.count, bodyStart + 1, 6);
   at = row.writeInt32BE(sums.low, at);
   at = row.writeInt32BE(sums.high, at);
-  at = row.writeUInt8(leaves.size, at);
+  // 256 databases wrap to 0. Readers go by the length of the row.
+  at = row.writeUInt8(leaves.size % 256, at);
   for (const [db, tree] of leaves) {
     at = row.writeUInt8(db, at);
     row.set(new Uint8Array(tree.buffer, tree.byteOffset, tree.byteLength), at);

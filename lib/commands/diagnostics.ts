@@ -25,7 +25,8 @@ export class Diagnostics {
   readonly clock: Clock;
   readonly #slowLog: SlowLog;
   readonly #longWaits: LongWaits;
-  readonly #notes = new RequestNotes();
+  #notes = new RequestNotes();
+  #tracksLatency = true;
   /** Each with what takes back its `onLeave`. */
   readonly #monitors = new Map<Client, () => void>();
   /** See `answeredAtMs`; -1: has to be read. */
@@ -39,6 +40,17 @@ export class Diagnostics {
     this.latency = new LatencyMonitor(settings);
     this.clock = system.clock;
     this.#longWaits = longWaits;
+    const configure = (): void => {
+      this.#tracksLatency = settings.number('latency-tracking') === 1;
+      this.#notes = new RequestNotes({
+        argumentsMax: settings.number('slowlog-entry-max-argc'),
+        argumentBytesMax: settings.number('slowlog-entry-max-string-len'),
+      });
+    };
+    settings.onChange('latency-tracking', configure);
+    settings.onChange('slowlog-entry-max-argc', configure);
+    settings.onChange('slowlog-entry-max-string-len', configure);
+    configure();
   }
 
   /**
@@ -126,7 +138,7 @@ export class Diagnostics {
     // Waiting for a key is no work.
     if (!isLater(answer) || entry.row.flags.includes('blocking')) {
       const tookMs = endedAtMs - startedAtMs;
-      entry.counters.durations.add(tookMs);
+      if (this.#tracksLatency) entry.counters.durations.add(tookMs);
       this.#countSpike(entry, tookMs);
       if (this.#isLogged(entry, tookMs)) {
         this.#logSlow();
@@ -162,7 +174,7 @@ export class Diagnostics {
 
   /** A command that had to wait is answered. False: the slow log does not need it. */
   waited(waiting: Waiting, entry: CommandEntry, tookMs: number): boolean {
-    entry.counters.durations.add(tookMs);
+    if (this.#tracksLatency) entry.counters.durations.add(tookMs);
     this.#countSpike(entry, tookMs);
     const isLogged = this.#isLogged(entry, tookMs);
     if (isLogged) this.#slow.push(waiting);

@@ -43,6 +43,10 @@ export class Durations {
     return buckets.find(([, count]) => count * 100 >= total * percent)?.[0] ?? 0;
   }
 
+  get count(): number {
+    return this.#counts?.reduce((sum, count) => sum + count, 0) ?? 0;
+  }
+
   reset(): void {
     this.#counts = undefined;
     this.sumMs = 0;

@@ -5,6 +5,8 @@ import type { CommandEntry } from './command-index.ts';
 const redacted = Buffer.from('(redacted)');
 /** Directives that hold a password, or the user it is for, under all their names. */
 const secretDirective = /(?:pass|auth|user|secret)$/i;
+/** SLOWLOG may have truncated the word that marks the next arguments as secret. */
+const truncated = /\.\.\. \(\d+ more bytes\)$/;
 
 /** The request without its passwords. */
 export function withoutPasswords(
@@ -15,11 +17,15 @@ export function withoutPasswords(
   if (kept !== undefined) return args.map((argument, at) => (at < kept ? argument : redacted));
   if (fullName === 'config|set') {
     const isSecret = (at: number): boolean =>
-      at > 2 && at % 2 === 1 && secretDirective.test(`${args[at - 1]}`);
+      at > 2 &&
+      at % 2 === 1 &&
+      [secretDirective, truncated].some((name) => name.test(`${args[at - 1]}`));
     return args.map((argument, at) => (isSecret(at) ? redacted : argument));
   }
   if (fullName !== 'hello') return args;
-  const auth = args.findIndex((argument, at) => at > 1 && isWord(argument, 'auth'));
+  const isAuth = (word: Buffer): boolean =>
+    isWord(word, 'auth') || /^(a|au|aut)\.{3} \(/i.test(`${word}`);
+  const auth = args.findIndex((argument, at) => at > 1 && isAuth(argument));
   const isSecret = (at: number): boolean => auth > 0 && (at === auth + 1 || at === auth + 2);
   return args.map((argument, at) => (isSecret(at) ? redacted : argument));
 }

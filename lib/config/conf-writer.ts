@@ -80,7 +80,8 @@ function saidIn(path: string): Config {
 function changedSince(path: string, config: Config): readonly Directive[] {
   const said = saidIn(path);
   return allDirectives.filter(
-    ({ name, startOnly, lines }) => (lines || !startOnly) && said.text(name) !== config.text(name),
+    ({ name, startOnly, lines }) =>
+      (lines || !startOnly) && said.text(name) !== config.configured(name),
   );
 }
 

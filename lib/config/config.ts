@@ -9,12 +9,14 @@ import { RedisError } from '../base/errors.ts';
 import { type Directive, directives } from './directives.ts';
 import {
   directivesWithoutEffect,
+  encodingDirectives,
   type UnkeptDirective,
   unkeptDirectives,
 } from './redis-directives.ts';
 
 export const allDirectives: readonly Directive[] = [
   ...directives,
+  ...encodingDirectives,
   ...directivesWithoutEffect,
   ...unkeptDirectives,
 ];
@@ -46,6 +48,8 @@ export class Config {
   /** Values as they were read last: some are asked for with every request. */
   readonly #numbers = new Map<string, { readonly text: string; readonly number: number }>();
   readonly #given = new Set<string>();
+  /** The configured values of the directives that `override` has replaced. */
+  readonly #overridden = new Map<string, string>();
   readonly #listeners = new Map<string, (() => void)[]>();
   readonly #guards = new Map<string, Guard>();
   /** Absolute path of the file read, or empty. */
@@ -72,6 +76,17 @@ export class Config {
 
   flag(name: string): boolean {
     return this.text(name) === 'yes';
+  }
+
+  /** The value that the operator chose, regardless of `override`. CONFIG REWRITE writes this. */
+  configured(name: string): string {
+    return this.#overridden.get(name) ?? this.text(name);
+  }
+
+  /** Sets the effective value of an immutable directive on which the whole ring must agree. */
+  override(name: string, value: string): void {
+    this.#overridden.set(name, this.configured(name));
+    this.#values.set(name, value);
   }
 
   /** Whether the directive was set explicitly. */
@@ -120,6 +135,7 @@ export class Config {
     }
     this.#values.set(row.name, merged(row, this.text(row.name), value));
     this.#given.add(row.name);
+    this.#overridden.delete(row.name);
   }
 
   /** CONFIG SET: all or nothing, Redis' texts. */

@@ -13,7 +13,7 @@ export function databaseQuorums(
   return quorums;
 }
 
-/** Refuses a `quorum-db` that the ring, as it was founded, has no room for. */
+/** Refuses a `quorum-db` that the ring has no room for. */
 export function checkDatabaseQuorums(
   config: Config,
   ring: { readonly n: number; readonly databases: number },

@@ -4,6 +4,7 @@
  * `conf/redynamo.conf` and the docs are checked against it. What else a redis.conf may hold stands
  * in `redis-directives.ts`.
  */
+import { clusterDirectives } from './cluster-directives.ts';
 import { renaming } from './renaming.ts';
 import { tlsDirectives } from './tls-directives.ts';
 import { userRules } from './user-rules.ts';
@@ -15,7 +16,9 @@ import {
   fileName,
   integer,
   type Kind,
+  locale,
   outputLimit,
+  percentiles,
   permissions,
   powerOfTwo,
   quorum,
@@ -186,7 +189,9 @@ export const directives: readonly OwnDirective[] = [
     name: 'databases',
     default: '16',
     ...integer(1, 256),
-    summary: 'Databases that SELECT knows; fixed when the ring is founded.',
+    summary:
+      'Number of databases. Raising it on one member raises it for the ring. Only a single node ' +
+      'can lower it, and only if the removed databases are empty.',
   },
   {
     name: 'appendfsync',
@@ -281,6 +286,53 @@ export const directives: readonly OwnDirective[] = [
     summary: 'Milliseconds after which a request is a spike for LATENCY; 0 turns it off.',
   },
   {
+    name: 'slowlog-entry-max-argc',
+    default: '32',
+    ...integer(2, 2 ** 31 - 1),
+    mutable: true,
+    summary: 'Maximum number of arguments in a SLOWLOG entry.',
+  },
+  {
+    name: 'slowlog-entry-max-string-len',
+    default: '128',
+    ...size(1, Number.MAX_SAFE_INTEGER),
+    mutable: true,
+    summary: 'Maximum number of bytes of each argument in a SLOWLOG entry.',
+  },
+  {
+    name: 'latency-tracking',
+    default: 'yes',
+    ...yesNo,
+    mutable: true,
+    summary: 'Record command latencies for INFO latencystats, LATENCY HISTOGRAM and /metrics.',
+  },
+  {
+    name: 'latency-tracking-info-percentiles',
+    default: '50 99 99.9',
+    ...percentiles,
+    mutable: true,
+    summary: 'Percentiles that INFO latencystats reports.',
+  },
+  {
+    name: 'locale-collate',
+    default: '',
+    ...locale,
+    mutable: true,
+    summary: 'Locale by which SORT ALPHA orders text, such as en_US.UTF-8; empty means byte order.',
+  },
+  {
+    name: 'tcp-backlog',
+    default: '511',
+    ...integer(0, 2 ** 31 - 1),
+    summary: 'Maximum number of client connections that wait to be accepted.',
+  },
+  {
+    name: 'enable-protected-configs',
+    default: 'yes',
+    ...choice('yes', 'no', 'local'),
+    summary: 'Allow CONFIG SET dbfilename: yes, no, or local connections only.',
+  },
+  {
     name: 'cluster-enabled',
     default: 'no',
     ...yesNo,
@@ -326,20 +378,7 @@ export const directives: readonly OwnDirective[] = [
     ...words,
     summary: 'Addresses to listen on for other nodes; default: as bind.',
   },
-  {
-    name: 'announce-host',
-    aliases: ['cluster-announce-ip'],
-    default: '',
-    ...word,
-    summary: 'Host under which others reach this node; default: the first bound address.',
-  },
-  {
-    name: 'announce-port',
-    aliases: ['cluster-announce-port'],
-    default: '0',
-    ...integer(0, 65535),
-    summary: 'Client port that others are told; 0 means port.',
-  },
+  ...clusterDirectives,
   {
     name: 'peer-secret',
     default: '',

@@ -27,6 +27,21 @@ function alike(kind: Kind, defaults: Readonly<Record<string, string>>): readonly
 /** Every write is logged, whatever the file says; `appendfsync` is kept. */
 const always: Kind = { ...yesNo, parse: (list) => yesNo.parse(list) && 'yes' };
 
+/** These affect OBJECT ENCODING, the form of HyperLogLogs and approximate stream trimming. */
+export const encodingDirectives: readonly Directive[] = [
+  ...alike(count, {
+    'hash-max-listpack-entries hash-max-ziplist-entries': '512',
+    'set-max-intset-entries': '512',
+    'stream-node-max-entries': '100',
+    'zset-max-listpack-entries zset-max-ziplist-entries': '128',
+  }),
+  ...alike(bytes, {
+    'hash-max-listpack-value hash-max-ziplist-value': '64',
+    'hll-sparse-max-bytes': '3000',
+    'zset-max-listpack-value zset-max-ziplist-value': '64',
+  }),
+];
+
 export const directivesWithoutEffect: readonly Directive[] = [
   ...alike(always, { appendonly: 'yes' }),
   ...alike(yesNo, {
@@ -38,11 +53,8 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'aof-rewrite-incremental-fsync': 'yes',
     'aof-timestamp-enabled': 'no',
     'aof-use-rdb-preamble': 'yes',
-    'cluster-allow-pubsubshard-when-down': 'yes',
-    'cluster-allow-reads-when-down': 'no',
     'cluster-allow-replica-migration': 'yes',
     'cluster-replica-no-failover cluster-slave-no-failover': 'no',
-    'cluster-require-full-coverage': 'no',
     'cluster-slot-stats-enabled': 'no',
     'crash-log-enabled': 'yes',
     'crash-memcheck-enabled': 'yes',
@@ -54,7 +66,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'io-threads-do-reads': 'no',
     'jemalloc-bg-thread': 'yes',
     'key-memory-histograms': 'no',
-    'latency-tracking': 'yes',
     'lazyexpire-nested-arbitrary-keys': 'yes',
     'lazyfree-lazy-eviction': 'no',
     'lazyfree-lazy-expire': 'no',
@@ -106,7 +117,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'commandlog-large-request-max-len': '128',
     'commandlog-reply-larger-than': '1048576',
     'commandlog-request-larger-than': '1048576',
-    'hash-max-listpack-entries hash-max-ziplist-entries': '512',
     hz: '10',
     'io-threads': '1',
     'lfu-decay-time': '1',
@@ -134,21 +144,15 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'replica-priority slave-priority': '100',
     'replica-weighting-factor': '2',
     'server-threads': '1',
-    'set-max-intset-entries': '512',
     'set-max-listpack-entries': '128',
     'shutdown-timeout': '10',
-    'slowlog-entry-max-argc': '32',
-    'slowlog-entry-max-string-len': '128',
     'stream-idmp-duration': '100',
     'stream-idmp-maxsize': '100',
-    'stream-node-max-entries': '100',
-    'tcp-backlog': '511',
     'tls-session-cache-size': '20480',
     'tls-session-cache-timeout': '300',
     // Of the first version of this server.
     'tombstone-grace-s': '86400',
     'watchdog-period': '0',
-    'zset-max-listpack-entries zset-max-ziplist-entries': '128',
   }),
   ...alike(integer(-5, Number.MAX_SAFE_INTEGER), {
     'list-max-listpack-size list-max-ziplist-size': '-2',
@@ -159,14 +163,11 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'auto-aof-rewrite-min-size': '67108864',
     'cluster-link-sendbuf-limit': '0',
     'cluster-slot-migration-handoff-max-lag-bytes': '1048576',
-    'hash-max-listpack-value hash-max-ziplist-value': '64',
-    'hll-sparse-max-bytes': '3000',
     'rdma-rx-size': '1048576',
     'repl-backlog-size': '1048576',
     'replica-full-sync-buffer-limit': '0',
     'set-max-listpack-value': '64',
     'stream-node-max-bytes': '4096',
-    'zset-max-listpack-value zset-max-ziplist-value': '64',
   }),
   ...alike(word, {
     'aof-rewrite-cpulist aof_rewrite_cpulist': '',
@@ -174,14 +175,10 @@ export const directivesWithoutEffect: readonly Directive[] = [
     appendfilename: 'appendonly.aof',
     'bgsave-cpulist bgsave_cpulist': '',
     'bio-cpulist bio_cpulist': '',
-    'cluster-announce-hostname': '',
     'cluster-announce-human-nodename': '',
     'cluster-config-file': 'nodes.conf',
-    'cluster-preferred-endpoint-type': 'ip',
     'enable-module-command': 'no',
-    'enable-protected-configs': 'no',
     'ignore-warnings': '',
-    'locale-collate': '',
     'log-format': 'legacy',
     'log-timestamp-format': 'legacy',
     'masterauth primaryauth': '',
@@ -205,7 +202,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'tls-client-key-file-pass': '',
   }),
   ...alike(words, {
-    'latency-tracking-info-percentiles': '50 99 99.9',
     'oom-score-adj-values': '0 200 800',
     'shutdown-on-sigint': 'default',
     'shutdown-on-sigterm': 'default',
@@ -290,32 +286,11 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
   { name: 'tls-cluster', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
   { name: 'tls-replication', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
   {
-    name: 'cluster-announce-tls-port',
-    default: '0',
-    ...unkept,
-    ...integer(0, 65_535),
-    instead: 'cluster clients are told one port: let announce-port be the one with TLS',
-  },
-  {
     name: 'unixsocketgroup',
     default: '',
     ...word,
     instead: 'the socket belongs to the group of the process: admit others by unixsocketperm',
   },
-  {
-    name: 'cluster-announce-bus-port',
-    default: '0',
-    ...unkept,
-    ...integer(0, 65_535),
-    instead: 'other nodes are told peer-port: let it be the port that they reach',
-  },
-  ...['port', 'tls-port', 'ipv4', 'ipv6'].map((part) => ({
-    name: `cluster-announce-client-${part}`,
-    default: part.startsWith('ip') ? '' : '0',
-    ...unkept,
-    ...word,
-    instead: 'clients are told announce-host and announce-port',
-  })),
   {
     name: 'cluster-databases',
     default: '1',

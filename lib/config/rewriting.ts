@@ -39,7 +39,7 @@ export function rewritten(
 }
 
 function linesOf(row: Directive, name: string, config: Config): string[] {
-  const value = config.text(row.name);
+  const value = config.configured(row.name);
   if (row.lines) {
     const lines = value === '' ? [] : value.split('\n');
     return lines.map((line) => [name, ...line.split(' ').map(quoted)].join(' '));

@@ -2,6 +2,7 @@
  * The kinds of values of directives: how the words of a line are read, and the error if they are
  * wrong. Texts are Redis' where it has them.
  */
+import { isKnownLocale } from '../base/collation.ts';
 import { parseInteger, parseSize } from '../base/units.ts';
 import { usualEventClasses } from '../commands/notifier.ts';
 
@@ -55,6 +56,50 @@ export const fileName: Kind = {
   parse: one((text) => (text === '' || /[/\\]/.test(text) ? undefined : text)),
   expects: "can't be a path, just a filename",
 };
+
+const hostLengthMax = 255;
+
+export const hostname: Kind = {
+  parse: one((text) =>
+    text.length <= hostLengthMax && /^[a-z\d.-]*$/i.test(text) ? text : undefined,
+  ),
+  expects: ([text = '']) =>
+    text.length > hostLengthMax
+      ? `Hostnames must be less than ${hostLengthMax + 1} characters`
+      : 'Hostnames may only contain alphanumeric characters, hyphens or dots',
+};
+
+/** An IP address or a name. Excludes the characters that delimit fields in CLUSTER NODES. */
+export const hostAddress: Kind = {
+  parse: one((text) =>
+    text.length > hostLengthMax || /[\s\p{Cc},@]/u.test(text) ? undefined : text,
+  ),
+  expects: `argument must be an IP address or a hostname of at most ${hostLengthMax} characters`,
+};
+
+export const locale: Kind = {
+  parse: one((text) => (isKnownLocale(text) ? text : undefined)),
+  expects: 'Invalid locale name',
+};
+
+/** Any number of percentiles. Like Redis, prints them with at most six decimals. */
+export const percentiles: Kind = {
+  parse: (items) => {
+    const values = decimalsIn(items);
+    if (!values.every((value) => value >= 0 && value <= 100)) return undefined;
+    return values.map((value) => Number(value.toFixed(6))).join(' ');
+  },
+  expects: (items) =>
+    decimalsIn(items).some(Number.isNaN)
+      ? 'Invalid latency-tracking-info-percentiles parameters'
+      : 'latency-tracking-info-percentiles parameters should sit between [0.0,100.0]',
+};
+
+/** Returns NaN for each word that is not a decimal number. */
+function decimalsIn(items: readonly string[]): readonly number[] {
+  const texts = items.join(' ').match(/\S+/g) ?? [];
+  return texts.map((text) => (/^[\d.e+-]+$/i.test(text) ? Number(text) : Number.NaN));
+}
 
 /** Permissions of a file, in octal digits. */
 export const permissions: Kind = {

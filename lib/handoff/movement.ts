@@ -49,7 +49,6 @@ export class Movement {
     this.#version = ring.version;
     this.#handoff = new Handoff(parts, () => this.mayBeOld);
     this.#transfers = new Transfers(parts, {
-      databases: topology.identity.databases,
       mayBeOld: () => this.mayBeOld,
       barrier: () => this.#barrier,
     });

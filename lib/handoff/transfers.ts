@@ -33,7 +33,6 @@ type TransferParts = Pick<
 >;
 
 export interface TransfersOptions {
-  readonly databases: number;
   /** Whether the records may be those of an old disk (refill.ts). */
   mayBeOld(): boolean;
   /**
@@ -71,9 +70,7 @@ export class Transfers {
     const { records, next } = await this.#page(request);
     // Check again: this node may have dropped slots that it no longer owns.
     this.#refuse(from, request);
-    const flushStamps = Array.from({ length: this.#options.databases }, (_, db) =>
-      replica.flushed.of(db),
-    );
+    const flushStamps = replica.flushed.toArray();
     const held = records.filter(({ record }) => record.vv.length > 0);
     return encodePage({ flushStamps, next, records: held });
   }

@@ -3,6 +3,7 @@
  * deleted or flushed leaves the storage within seconds.
  */
 import { RedisError } from '../base/errors.ts';
+import { databasesMax } from '../records/flush-stamps.ts';
 import { tallyLive } from '../records/tallies.ts';
 import { pause, type System } from '../runtime/ports.ts';
 import type { Store } from '../storage/store.ts';
@@ -10,9 +11,6 @@ import type { Store } from '../storage/store.ts';
 /** How long the removal of what is deleted is waited for. */
 const removalMs = 10_000;
 const pollMs = 50;
-
-/** More than any ring has; functions lie in one that clients cannot select. */
-const databasesMax = 256;
 
 const whatElse = "or start it with an empty 'dir' and with seeds";
 

@@ -1,7 +1,7 @@
 /**
  * The identity of this node and its ring, as stored. What belongs to the layout (ring key,
- * partitions, databases, N, the ring's name) is fixed when the ring is founded: a configuration
- * that contradicts it is refused.
+ * partitions, N, the ring's name) is fixed when the ring is founded: a configuration
+ * that contradicts it is refused. The number of databases can change (node/database-count.ts).
  *
  *   stored form = u8 version 1 | node id (20) | ring key (32) | partitions u32 | databases u16 |
  *                 n u8 | cluster name (UTF-8)
@@ -78,7 +78,6 @@ export function checkAgainst(
   const facts = [
     ['cluster-name', identity.clusterName, settings.clusterName],
     ['partitions', identity.partitions, settings.partitions],
-    ['databases', identity.databases, settings.databases],
     ['quorum', identity.n, settings.n],
   ] as const;
   for (const [directive, ring, configured] of facts) {

@@ -41,7 +41,7 @@ export interface Trackers {
 const unknown: Trackers = { adopted: 0, complete: 0, reading: 0, oldest: 0 };
 
 export class Topology {
-  readonly identity: Identity;
+  #identity: Identity;
   readonly selfId: PeerId;
   readonly #store: Store;
   readonly #system: System;
@@ -66,7 +66,7 @@ export class Topology {
   constructor(store: Store, system: System, { identity, ring }: RingMembership) {
     this.#store = store;
     this.#system = system;
-    this.identity = identity;
+    this.#identity = identity;
     this.selfId = identity.nodeId.toString('hex');
     this.#table = ring;
     this.#ahead = ring;
@@ -292,6 +292,17 @@ export class Topology {
   /** Stores the table again: the disk accepts writes again and may have missed changes. */
   saveAgain(): void {
     this.#save((table) => table);
+  }
+
+  get identity(): Identity {
+    return this.#identity;
+  }
+
+  /** Changes the number of databases immediately and stores it with the next batch. */
+  setDatabases(databases: number): void {
+    this.#identity = { ...this.#identity, databases };
+    const membership = { identity: this.#identity, ring: this.#ahead };
+    rememberRing(this.#store, membership, this.#system).listen(nothing, nothing);
   }
 
   /** Notes the current address or name of a member. */

@@ -15,6 +15,8 @@ import { RingPeers } from '../pubsub/ring-peers.ts';
 import { pause, type Timer } from '../runtime/ports.ts';
 import { type KnownScripts, ScriptExchange } from '../units/script-exchange.ts';
 import type { Anatomy } from './anatomy.ts';
+import { ClientEndpoints } from './client-endpoints.ts';
+import { DatabaseCount } from './database-count.ts';
 import { Delegation } from './delegation.ts';
 import { Healing } from './healing.ts';
 import { Operations } from './operations.ts';
@@ -32,6 +34,7 @@ const giveAwayMsMax = 1000;
 const lookMs = 10;
 const leavePeriodMs = 500;
 const clocksPeriodMs = 100;
+const databasesPeriodMs = 500;
 
 export class Coordination {
   readonly membership: Membership;
@@ -43,6 +46,7 @@ export class Coordination {
   readonly scripts: ScriptExchange;
   readonly #needed: Needed;
   readonly #parts: RingParts;
+  readonly #databases: DatabaseCount;
   readonly #time: RingTime;
   readonly #pubsubPeers: RingPeers;
   readonly #movement: Movement;
@@ -50,23 +54,33 @@ export class Coordination {
 
   static async create(needed: Needed): Promise<Coordination> {
     let made: Coordination | undefined;
+    const databases = new DatabaseCount(needed);
+    const endpoints = new ClientEndpoints(needed.config, needed.topology.selfId);
     const parts = await makeRingParts(needed, {
+      databases,
+      endpoints,
       diskWentBack: () => {
         if (made !== undefined) made.#movement.fillAnew();
       },
       hasCaughtUp: () => made === undefined || made.operations.catchUp.isOver,
       isClockWrong: () => made !== undefined && made.#time.refusal !== undefined,
     });
-    made = new Coordination(needed, parts);
+    made = new Coordination(needed, parts, databases, endpoints);
     await made.operations.parcels.restore();
     return made;
   }
 
-  private constructor(needed: Needed, parts: RingParts) {
+  private constructor(
+    needed: Needed,
+    parts: RingParts,
+    databases: DatabaseCount,
+    endpoints: ClientEndpoints,
+  ) {
     const { topology, transport, system, slotCounts } = needed;
     const { membership, ring } = parts;
     this.#needed = needed;
     this.#parts = parts;
+    this.#databases = databases;
     this.membership = membership;
     this.#time = new RingTime(needed.ringClock, ring, topology, system.log);
     this.refusals = new Refusals({
@@ -75,7 +89,7 @@ export class Coordination {
       exchange: membership.exchange,
       isEmptying: () => this.#movement.isEmptying,
     });
-    this.slotMaps = new SlotMaps(ring);
+    this.slotMaps = new SlotMaps(ring, endpoints);
     this.operations = new Operations(parts, {
       topology,
       ownSlots: slotCounts && new OwnSlots(this.slotMaps, slotCounts),
@@ -222,13 +236,24 @@ export class Coordination {
     this.#timers = [
       system.timers.every(leavePeriodMs, () => this.#leaveWhenDone()),
       system.timers.every(clocksPeriodMs, () => this.#time.compare()),
+      system.timers.every(databasesPeriodMs, () => void this.#reconcileDatabases()),
     ];
     adviseOnSize(this.#parts);
     await this.#firstVerdicts();
     this.#movement.judged();
     this.#time.begin();
     this.#time.compare();
+    await this.#reconcileDatabases();
     await succession.start();
+  }
+
+  async #reconcileDatabases(): Promise<void> {
+    const before = this.#databases.current;
+    await this.#databases.reconcile({
+      allCanGrow: () => this.#parts.ring.allCan('more-databases'),
+      countKeys: (db) => this.operations.coordinator.counts(db, 'whole ring'),
+    });
+    if (this.#databases.current > before) this.membership.health.pingAll();
   }
 
   async stop(): Promise<void> {

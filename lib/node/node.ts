@@ -13,7 +13,6 @@ import type { Clients, ProcessView, Traffic } from '../commands/ports.ts';
 import { Saves } from '../commands/saves.ts';
 import type { Users } from '../commands/users.ts';
 import type { Config } from '../config/config.ts';
-import { checkDatabaseQuorums } from '../config/database-quorums.ts';
 import { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { includes, readCommon } from '../coordinator/succession/capabilities.ts';
 import { type Belonging, Founding } from '../membership/founding.ts';
@@ -39,6 +38,7 @@ import type { Transport } from '../transport/transport.ts';
 import type { Anatomy } from './anatomy.ts';
 import { dispatcherOf } from './command-ports.ts';
 import { Coordination } from './coordination.ts';
+import { openDatabases } from './database-count.ts';
 import { warnOfHiddenKeys } from './hidden-keys.ts';
 import { keptLibraryNames } from './library-names.ts';
 import { Losses } from './losses.ts';
@@ -221,7 +221,7 @@ async function belong(
 ): Promise<Belonging> {
   try {
     const belonging = await founding.establish(report);
-    checkDatabaseQuorums(config, belonging.topology.identity);
+    openDatabases(config, belonging.topology, store);
     return belonging;
   } catch (error) {
     founding.stop();

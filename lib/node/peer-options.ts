@@ -59,7 +59,7 @@ export function foundingOptions(
       name: config.text('node-name'),
       host: config.text('announce-host') || hostOf(config),
       port: config.number('announce-port') || clientPort,
-      peerPort: peerPortOf(config),
+      peerPort: config.number('cluster-announce-bus-port') || peerPortOf(config),
       zone: config.text('zone'),
       weight: config.number('weight'),
     },

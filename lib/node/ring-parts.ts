@@ -30,6 +30,8 @@ import { Membership } from '../membership/membership.ts';
 import type { Trackers } from '../membership/topology.ts';
 import { Locator } from '../records/place.ts';
 import type { Anatomy } from './anatomy.ts';
+import type { ClientEndpoints } from './client-endpoints.ts';
+import type { DatabaseCount } from './database-count.ts';
 import { followSettings, leastW } from './ring-settings.ts';
 
 export interface RingParts extends Parts {
@@ -62,6 +64,8 @@ const operationsMax = 2048;
 const hedgeMs = 80;
 
 export interface RingPartsPorts {
+  readonly databases: DatabaseCount;
+  readonly endpoints: ClientEndpoints;
   /** Whether this node has read what it needs to decide quickly, after its start. */
   hasCaughtUp(): boolean;
   /** The members know that this node's disk has lost what it held. */
@@ -84,14 +88,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     stateChanged: () => late.ring?.changed(),
     mayHoldCollections: () => needed.replica.rows.mayHoldAnyElements,
   });
-  const remembered = await readCommon(store);
-  const abilities = new MemberAbilities({
-    // What joins a node that is alone counts by what that can do, until it has announced itself.
-    common: topology.isAlone ? ownAbilities : remembered,
-    remembered,
-    others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
-    remember: (common) => rememberCommon(store, system, common),
-  });
+  const abilities = await abilitiesOf(needed, late);
   const terms = new Terms(system.clock);
   const ring = new RingView(topology, {
     health: membership.health,
@@ -131,7 +128,8 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
   const damage = new Damage(store);
   late.pings = new Pings(needed.replica, needed.ringClock, {
     bootNonce: store.bootNonce,
-    databases: topology.identity.databases,
+    databases: ports.databases,
+    endpoint: () => ports.endpoints.encoded,
     trackers: () => withOldest(topology.trackers, retirement.oldest),
     disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
     heard: (member, said) => membership.heard(ring.idOf(member), said),
@@ -144,11 +142,26 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
       abilities.hear(member, said.abilities, said.common);
       terms.hear(member, said.nonce, said.term);
       remoteness.hear(member, said.nearestMs);
+      ports.endpoints.set(ring.idOf(member), said.endpoint);
     },
   });
   return partsOf(needed, {
     ...{ ...members, terms, succession, lastMessages, damage },
     ...{ underWay, sentUnits, decisions, retirement },
+  });
+}
+
+async function abilitiesOf(
+  { store, system, topology }: Needed,
+  late: Late,
+): Promise<MemberAbilities> {
+  const remembered = await readCommon(store);
+  return new MemberAbilities({
+    // What joins a node that is alone counts by what that can do, until it has announced itself.
+    common: topology.isAlone ? ownAbilities : remembered,
+    remembered,
+    others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
+    remember: (common) => rememberCommon(store, system, common),
   });
 }
 

@@ -13,6 +13,9 @@ import type { Stamp } from '../causal/record.ts';
 export const flushMetaName = 'flush';
 export const reclaimedMetaName = 'reclaimed';
 
+/** A database number is one byte of a stored key. */
+export const databasesMax = 256;
+
 export class FlushStamps {
   readonly #stamps: readonly Stamp[];
 
@@ -38,13 +41,16 @@ export class FlushStamps {
 
   /** Adds a flush of some databases at `stamp`; later flushes stay. */
   raise(dbs: readonly number[], stamp: Stamp): FlushStamps {
-    return this.join(new FlushStamps(this.#stamps.map((_, db) => (dbs.includes(db) ? stamp : 0))));
+    const length = Math.min(Math.max(-1, ...dbs) + 1, databasesMax);
+    const raised = Array.from({ length }, (_, db) => (dbs.includes(db) ? stamp : 0));
+    return this.join(new FlushStamps(raised));
   }
 
   /** The later stamp for each database; `this` if `other` has nothing new. */
   join(other: FlushStamps): FlushStamps {
     if (!other.isAheadOf(this)) return this;
-    return new FlushStamps(this.#stamps.map((stamp, db) => Math.max(stamp, other.of(db))));
+    const length = Math.max(this.#stamps.length, other.#stamps.length);
+    return new FlushStamps(Array.from({ length }, (_, db) => Math.max(this.of(db), other.of(db))));
   }
 
   /** True if some database of `this` has been flushed later than `other` knows. */
@@ -52,8 +58,14 @@ export class FlushStamps {
     return this.#stamps.some((stamp, db) => stamp > other.of(db));
   }
 
-  encode(): Buffer {
-    const bytes = Buffer.alloc(this.#stamps.length * stampBytes);
+  /** The stamps up to the last database that was ever flushed. */
+  toArray(): readonly Stamp[] {
+    return this.#stamps.slice(0, this.#stamps.findLastIndex((stamp) => stamp > 0) + 1);
+  }
+
+  /** Pads the result with zeros to at least `databases` entries. */
+  encode(databases = 0): Buffer {
+    const bytes = Buffer.alloc(Math.max(this.#stamps.length, databases) * stampBytes);
     this.#stamps.forEach((stamp, db) => {
       writeStamp(bytes, stamp, db * stampBytes);
     });

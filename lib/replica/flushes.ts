@@ -6,9 +6,10 @@
 import type { Later } from '../base/later.ts';
 import type { Stamp } from '../causal/record.ts';
 import type { StampClock } from '../causal/stamp-clock.ts';
-import { FlushStamps, flushMetaName } from '../records/flush-stamps.ts';
+import { databasesMax, FlushStamps, flushMetaName } from '../records/flush-stamps.ts';
 import { tallyExpiring, tallyLive } from '../records/tallies.ts';
 import type { System } from '../runtime/ports.ts';
+import type { Change } from '../storage/batch-row.ts';
 import { copiesOf, readMeta, sealCopies } from '../storage/meta.ts';
 import type { Store } from '../storage/store.ts';
 import type { RecordFollower } from './rows/record-follower.ts';
@@ -22,6 +23,14 @@ export interface FlushesOptions {
   readonly onFlush: () => void;
   readonly follower: RecordFollower | undefined;
   readonly slotCounts: SlotCounts | undefined;
+}
+
+/**
+ * Returns the rows that store the stamps. They have an entry for every possible database, because
+ * after a downgrade an older version would ignore flushes of databases without one.
+ */
+export function sealFlushStamps(stamps: FlushStamps, { hashes }: System): readonly Change[] {
+  return sealCopies(flushMetaName, stamps.encode(databasesMax), hashes.crc32);
 }
 
 export class Flushes {
@@ -69,7 +78,7 @@ export class Flushes {
       { index: tallyLive(db), reset: true } as const,
       { index: tallyExpiring(db), reset: true } as const,
     ]);
-    const rows = sealCopies(flushMetaName, stamps.encode(), this.#system.hashes.crc32);
+    const rows = sealFlushStamps(stamps, this.#system);
     const written = this.#store.write(rows, resets).then(
       () => {
         this.#durable = stamps;

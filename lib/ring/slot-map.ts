@@ -9,6 +9,7 @@
  * place.
  */
 import { assert } from '../base/assert.ts';
+import type { ClientEndpoint } from './client-endpoint.ts';
 import type { Layout } from './layout.ts';
 import { type SlotRange, SlotSet } from './slot-set.ts';
 import { slotCount } from './slots.ts';
@@ -20,6 +21,8 @@ export interface SlotMapMember {
   readonly host: string;
   readonly port: number;
   readonly peerPort: number;
+  /** Absent if the member runs an older version or has not been heard from. */
+  readonly announced?: ClientEndpoint;
   readonly state: 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
 }
 

@@ -23,6 +23,8 @@ export interface TlsListener extends ClientListener {
 }
 
 export interface ListenerEvents {
+  /** Maximum number of connections that the kernel queues ahead of `onConnection`. */
+  readonly backlog: number;
   /**
    * The bytes of its `data` events are borrowed for the turn. `path`: where it came, if that is a
    * Unix socket.
@@ -125,7 +127,7 @@ function listen(
     const failed = ({ code = '', message }: NodeJS.ErrnoException): void =>
       reject(new ListenError(at.path ?? `${at.host}:${at.port}`, code, message));
     server.once('error', failed);
-    server.listen(at, () => {
+    server.listen({ ...at, backlog: events.backlog }, () => {
       server.off('error', failed);
       server.on('error', (error) => events.onError(error));
       const bound = server.address();

@@ -107,6 +107,8 @@ export class RespServer {
   async listen(): Promise<void> {
     const { binds, port, tls, unixSocket } = this.#options;
     const events: ListenerEvents = {
+      // Node.js would replace 0 with its default.
+      backlog: Math.max(1, this.#settings.number('tcp-backlog')),
       onConnection: (socket, path) => this.#welcome(socket, path),
       onError: ({ message }) => this.#system.log.warning(`cannot accept: ${message}`),
       onRefused: (reason, { remoteAddress, remotePort }) => {

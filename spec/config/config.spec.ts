@@ -93,7 +93,7 @@ describe('config', () => {
     expect(names.map((name) => shown.get(name))).to.deep.equal(['64', '64', 'yes']);
     expect(config.text('announce-host')).to.equal('10.0.0.1');
     expect(shown.has('loadmodule')).to.equal(false);
-    expect(config.givenWithoutEffect).to.deep.equal(['appendonly', 'hash-max-listpack-entries']);
+    expect(config.givenWithoutEffect).to.deep.equal(['appendonly']);
   });
 
   it('lets CONFIG SET of what has no effect say all of it', () => {

@@ -51,7 +51,8 @@ describe('a ping', () => {
     const { replica } = rigs[index] as ReplicaRig;
     return new Pings(replica, clock, {
       bootNonce: 2 ** 47 + index,
-      databases: told,
+      databases: { current: told, raiseTo: () => undefined },
+      endpoint: () => Buffer.alloc(0),
       trackers: () => trackers,
       disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied }),
       heard: (member, said) => heard.push([member, said]),

@@ -303,7 +303,6 @@ export class SmallNode {
     );
     new PeerService(this.parts, this.operations, new Gates(), { refuse }).start();
     new Transfers(this.parts, {
-      databases: 3,
       mayBeOld: () => false,
       barrier: () => undefined,
     }).start();

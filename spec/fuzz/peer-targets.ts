@@ -85,6 +85,7 @@ import {
 import { decodeReply, encodeReply } from '../../lib/protocol/reply-codec.ts';
 import { FlushStamps } from '../../lib/records/flush-stamps.ts';
 import type { Replica } from '../../lib/replica/replica.ts';
+import { encodeEndpoint } from '../../lib/ring/client-endpoint.ts';
 import { SlotSet } from '../../lib/ring/slot-set.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../lib/updates/update-codec.ts';
 import { clock, many, placeOf, recordOf, records, updates, vectorOf, vectors } from './samples.ts';
@@ -169,7 +170,17 @@ function scannedOf(count: number) {
 const replica = { flushed: FlushStamps.none(16), hearFlush: () => undefined };
 const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   bootNonce: 5,
-  databases: 16,
+  databases: { current: 16, raiseTo: () => undefined },
+  endpoint: () =>
+    encodeEndpoint({
+      hostname: 'a.example',
+      host: '127.0.0.2',
+      ipv4: '',
+      ipv6: '::1',
+      port: 6379,
+      tlsPort: 6380,
+      busPort: 0,
+    }),
   trackers: () => ({ adopted: 8, complete: 7, reading: 7, oldest: 7 }),
   disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied: false }),
   heard: () => undefined,

@@ -48,7 +48,6 @@ describe('an identity', () => {
     const changes: readonly [string, Partial<RingSettings>, RegExp][] = [
       ['cluster-name', { clusterName: 'other' }, /^cluster-name is other .* founded with carts$/],
       ['partitions', { partitions: 64 }, /^partitions is 64 .* founded with 1024$/],
-      ['databases', { databases: 4 }, /^databases is 4 .* founded with 16$/],
       ['quorum', { n: 5 }, /^N of quorum is 5 .* founded with 3$/],
     ];
     for (const [given, change, message] of changes) {

@@ -164,9 +164,9 @@ describe('a node that joins', () => {
   it('is refused with a configuration that contradicts the ring', async () => {
     await three();
     const [d] = world.sites('d') as [Site];
-    d.start({ seeds: ['a'], settings: { databases: 4 }, given: ['databases'] });
+    d.start({ seeds: ['a'], settings: { partitions: 4 }, given: ['partitions'] });
     await world.time.advance(3000);
-    expect(String(d.error)).to.match(/databases is 4 .* founded with 16/);
+    expect(String(d.error)).to.match(/partitions is 4 .* founded with \d+/);
     expect(a.ring.layout.version).to.equal(2);
   });
 

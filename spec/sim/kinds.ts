@@ -1,6 +1,7 @@
 /** The kinds of runs that a campaign may be limited to, and what a seed means in each. */
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateCarts } from './carts.ts';
+import { simulateDatabases } from './databases.ts';
 import { simulateLinear } from './linear.ts';
 import { linearPlanOf, type Trouble, troubleOf, troubles } from './linear-plan.ts';
 import { simulateOverwrites } from './overwrites.ts';
@@ -17,6 +18,7 @@ type LinearKind = 'linear' | `linear-${Trouble}`;
 const errands = {
   amnesia: simulateAmnesia,
   carts: simulateCarts,
+  databases: simulateDatabases,
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,

@@ -34,6 +34,30 @@ export const mutants: readonly Mutant[] = [
     edits: [{ file: 'lib/replica/replica.ts', find: '    this.actors.renew();\n', replace: '' }],
   },
   {
+    name: 'DB1',
+    why: 'members do not adopt a raised number of databases',
+    only: 'databases',
+    edits: [
+      {
+        file: 'lib/coordinator/succession/pings.ts',
+        find: '    this.#options.databases.raiseTo(flushStamps.length);\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'DB2',
+    why: 'flushes of added databases are ignored',
+    only: 'databases',
+    edits: [
+      {
+        file: 'lib/records/flush-stamps.ts',
+        find: 'Math.max(this.#stamps.length, other.#stamps.length)',
+        replace: 'this.#stamps.length',
+      },
+    ],
+  },
+  {
     name: 'V6',
     why: 'actors are kept over crashes',
     only: 'small',

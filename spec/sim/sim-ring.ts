@@ -58,6 +58,8 @@ export class SimRing {
   onMark: (name: string) => void = () => {};
   /** Copies of machines, and nodes of other rings. */
   readonly outsiders = new Set<SimMachine>();
+  /** Additional directives by host. They apply from the next start of that machine. */
+  readonly reconfigured = new Map<string, Readonly<Record<string, string>>>();
   readonly #options: RingOptions;
   /** Those that belong to the ring, or want to. */
   readonly #present: Set<number>;
@@ -355,6 +357,7 @@ export class SimRing {
       quorum: quorum.join(' '),
       'cache-bytes': '1mb',
       ...directives,
+      ...this.reconfigured.get(host),
     };
   }
 

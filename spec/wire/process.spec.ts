@@ -66,13 +66,13 @@ describe('the process', () => {
       });
     });
 
-    it('for databases that contradict the ring', async () => {
-      const server = await ServerProcess.start('--databases', '4');
+    it('for partitions that contradict the ring', async () => {
+      const server = await ServerProcess.start('--partitions', '4');
       await server.stop();
       const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', server.dir];
-      const exit = await runRedynamo(...line, '--databases', '8');
-      expectRefusal(exit, /databases is 8 .* founded with 4/);
-      await server.restart('--databases', '4');
+      const exit = await runRedynamo(...line, '--partitions', '8');
+      expectRefusal(exit, /partitions is 8 .* founded with 4/);
+      await server.restart('--partitions', '4');
       await server.remove();
     });
   });

@@ -4,14 +4,16 @@
  * it is a further owner. A view is made once for a map: clients reread it after every error.
  */
 import { MapReply, Prepared, type Reply, Verbatim } from '../../protocol/reply.ts';
-import { rangesByMaster, type SlotMap, type SlotMapMember } from '../../ring/slot-map.ts';
+import { rangesByMaster, type SlotMapMember } from '../../ring/slot-map.ts';
 import type { SlotRange } from '../../ring/slot-set.ts';
 import { slotCount } from '../../ring/slots.ts';
+import type { ShownMap, ShownMember } from './shown-map.ts';
 
-type View = (map: SlotMap) => Prepared;
+type Field = readonly [name: string, value: Reply];
+type View = (map: ShownMap) => Prepared;
 
-function madeOnce(make: (map: SlotMap) => Reply): View {
-  const made = new WeakMap<SlotMap, Prepared>();
+function madeOnce(make: (map: ShownMap) => Reply): View {
+  const made = new WeakMap<ShownMap, Prepared>();
   return (map) => {
     let view = made.get(map);
     if (view === undefined) {
@@ -27,9 +29,13 @@ function madeOnce(make: (map: SlotMap) => Reply): View {
  * with `useReplicas`, take a node for what they see it as first, and would count the others no
  * masters. So the reply begins with one slot of each master without its replicas.
  */
-export const slotsView: View = madeOnce(({ runs, members }) => {
-  // The last field is what else Redis would say of the address: nothing.
-  const nodes = members.map(({ id, host, port }): Reply => [host, port, id, new MapReply([])]);
+export const slotsView: View = madeOnce(({ runs, members, endpointType }) => {
+  const nodes = members.map(({ id, endpoint, host, hostname, port }): Reply => {
+    const alternatives: Field[] = [];
+    if (endpointType !== 'ip') alternatives.push(['ip', host]);
+    if (endpointType !== 'hostname' && hostname !== '') alternatives.push(['hostname', hostname]);
+    return [endpoint, port, id, new MapReply(alternatives)];
+  });
   const row = ({ start, end }: SlotRange, owners: readonly number[]): Reply => [
     start,
     end,
@@ -76,13 +82,16 @@ export const shardsView: View = madeOnce(({ runs, members }) => {
   );
 });
 
-function shardNode(member: SlotMapMember | undefined, role: 'master' | 'replica'): Reply {
+function shardNode(member: ShownMember | undefined, role: 'master' | 'replica'): Reply {
   if (member === undefined) return null;
+  const ifSet = (name: string, value: string | number): Field[] => (value ? [[name, value]] : []);
   return new MapReply([
     ['id', member.id],
-    ['port', member.port],
+    ['port', member.plainPort],
+    ...ifSet('tls-port', member.tlsPort),
     ['ip', member.host],
-    ['endpoint', member.host],
+    ['endpoint', member.endpoint ?? ''],
+    ...ifSet('hostname', member.hostname),
     ['role', role],
     ['replication-offset', 0],
     ['health', member.state === 'down' ? 'fail' : 'online'],
@@ -100,11 +109,12 @@ const flagsOf: { readonly [state in SlotMapMember['state']]: string } = {
 
 export const nodesView: View = madeOnce((map) => {
   const ranges = rangesByMaster(map);
-  const lines = map.members.map(({ id, host, port, peerPort, state }, index) => {
+  const lines = map.members.map(({ id, host, hostname, port, peerPort, state }, index) => {
     const flags = index === map.self ? `myself,${flagsOf[state]}` : flagsOf[state];
     const link = state === 'down' ? 'disconnected' : 'connected';
     const slots = (ranges[index] ?? []).map((range) => ` ${textOf(range)}`).join('');
-    return `${id} ${host}:${port}@${peerPort} ${flags} - 0 0 ${map.version} ${link}${slots}\n`;
+    const address = `${host}:${port}@${peerPort}${hostname === '' ? '' : `,${hostname}`}`;
+    return `${id} ${address} ${flags} - 0 0 ${map.version} ${link}${slots}\n`;
   });
   return new Verbatim(lines.join(''));
 });

@@ -142,7 +142,7 @@ const views: readonly Command[] = [
     name: 'info',
     since: '3.0.0',
     summary: 'Show whether all slots have an owner that is up',
-    handler: ({ ports }) => infoView(ports.slotMap()),
+    handler: (call) => infoView(shownMap(call)),
   },
   {
     ...view,

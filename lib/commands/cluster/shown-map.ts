@@ -1,24 +1,97 @@
-/** The slot map as one client can use it. */
-import type { SlotMap } from '../../ring/slot-map.ts';
+/** The slot map with the addresses that apply to one client's connection. */
+import type { SlotMap, SlotMapMember } from '../../ring/slot-map.ts';
 import type { Call } from '../command.ts';
 
+export interface ShownMember extends SlotMapMember {
+  /** Empty if none is announced. */
+  readonly hostname: string;
+  /** The name to connect to; null tells the client to reuse the host of its current connection. */
+  readonly endpoint: string | null;
+  /** `port` is one of these two, depending on the connection. `tlsPort` is 0 if there is none. */
+  readonly plainPort: number;
+  readonly tlsPort: number;
+}
+
+export interface ShownMap extends SlotMap {
+  readonly members: readonly ShownMember[];
+  /** The value of `cluster-preferred-endpoint-type`. */
+  readonly endpointType: string;
+}
+
+interface Viewer {
+  /** The IP address that the client connected to. */
+  readonly localHost: string;
+  readonly usesTls: boolean;
+  readonly endpointType: string;
+}
+
 const loopback = '127.0.0.1';
+const viewersMax = 16;
 
-/** The last map in which this node had another host: clients come by the same address as a rule. */
-let shown: { readonly map: SlotMap; readonly host: string; readonly changed: SlotMap } | undefined;
+/** Encoded replies are cached by map, so equal viewers must get the same object. */
+const cache = new WeakMap<SlotMap, Map<string, ShownMap>>();
 
-/**
- * A node that listens on all addresses and has met no other one calls itself 127.0.0.1. Clients on
- * other machines are told the address by which they came.
- */
-export function shownMap({ ports, session }: Call): SlotMap {
-  const map = ports.slotMap();
-  const self = map.members[map.self];
-  const host = session.localAddress.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-  if (self?.host !== loopback || host === loopback || host === '::1') return map;
-  if (shown?.map !== map || shown.host !== host) {
-    const members = map.members.map((member) => (member === self ? { ...self, host } : member));
-    shown = { map, host, changed: { ...map, members } };
+export function shownMap(call: Call): ShownMap {
+  const map = call.ports.slotMap();
+  const viewer = viewerOf(call);
+  const key = JSON.stringify(viewer);
+  const byViewer = cache.get(map) ?? new Map<string, ShownMap>();
+  let shown = byViewer.get(key);
+  if (shown === undefined) {
+    const members = map.members.map((member, at) => shownMember(member, at === map.self, viewer));
+    shown = { ...map, members, endpointType: viewer.endpointType };
+    if (byViewer.size >= viewersMax) byViewer.clear();
+    cache.set(map, byViewer.set(key, shown));
   }
-  return shown.changed;
+  return shown;
+}
+
+function viewerOf({ ports: { settings }, session }: Call): Viewer {
+  // Unix sockets have port 0 and do not match.
+  const [, localHost = loopback, port] =
+    /^\[?(.*?)\]?:([1-9]\d*)$/.exec(session.localAddress) ?? [];
+  return {
+    localHost,
+    usesTls: Number(port) === settings.number('tls-port'),
+    endpointType: settings.text('cluster-preferred-endpoint-type'),
+  };
+}
+
+function shownMember(member: SlotMapMember, isSelf: boolean, viewer: Viewer): ShownMember {
+  const { hostname = '', port = 0, tlsPort = 0, busPort = 0 } = member.announced ?? {};
+  const host = hostOf(member, isSelf, viewer);
+  const plainPort = port || member.port;
+  return {
+    ...member,
+    host,
+    hostname,
+    endpoint: preferredEndpoint(member, host, viewer),
+    port: viewer.usesTls && tlsPort > 0 ? tlsPort : plainPort,
+    plainPort,
+    tlsPort,
+    peerPort: busPort || member.peerPort,
+  };
+}
+
+function hostOf(
+  { host, announced }: SlotMapMember,
+  isSelf: boolean,
+  { localHost }: Viewer,
+): string {
+  const usesIpv6 = localHost.includes(':') && !localHost.startsWith('::ffff:');
+  const explicit = (usesIpv6 ? announced?.ipv6 : announced?.ipv4) || announced?.host;
+  if (explicit) return explicit;
+  // A node that listens on all addresses calls itself 127.0.0.1 until a peer reaches it.
+  return isSelf && host === loopback && localHost !== '::1' ? localHost : host;
+}
+
+function preferredEndpoint(
+  { announced }: SlotMapMember,
+  host: string,
+  viewer: Viewer,
+): string | null {
+  if (viewer.endpointType === 'unknown-endpoint') return null;
+  // Clients must still reach a member that is too old to announce its hostname.
+  if (viewer.endpointType === 'ip' || announced === undefined) return host;
+  return announced.hostname || '?';
 }

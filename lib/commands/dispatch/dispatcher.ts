@@ -17,6 +17,7 @@ import {
 } from '../../protocol/reply.ts';
 import { ownAll } from '../arguments.ts';
 import { commandBegan } from '../client-caches.ts';
+import { Coverage } from '../cluster/coverage.ts';
 import type { Call, Command } from '../command.ts';
 import { type CommandEntry, CommandIndex } from '../command-index.ts';
 import { leaveTransaction } from '../connection/transactions.ts';
@@ -73,6 +74,7 @@ export class Dispatcher implements Dispatch {
   readonly #commands: CommandIndex;
   readonly #ownNames: CommandIndex;
   readonly #pause: Pause;
+  readonly #coverage: Coverage;
   readonly scripts = new ScriptCache();
   readonly functions: FunctionCache;
   readonly notifier: Notifier;
@@ -86,6 +88,7 @@ export class Dispatcher implements Dispatch {
     this.#commands = new CommandIndex(rows, this.statistics, renames);
     this.#ownNames = renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new Pause(ports.system.timers);
+    this.#coverage = new Coverage(ports);
     this.functions = new FunctionCache(ports.libraryNames);
     this.notifier = new Notifier(ports);
     this.statistics.onUncertain = () => this.notifier.mayMiss('uncertainWrite');
@@ -258,6 +261,8 @@ export class Dispatcher implements Dispatch {
     if (takesOnlyMessages(session) && !whileSubscribed.has(entry.fullName)) {
       return notWhileSubscribed(entry.fullName);
     }
+    const uncovered = this.#coverage.refusalOf(session, entry, args);
+    if (uncovered !== undefined) return uncovered;
     if (sinceMs !== undefined && entry.mayWrite && this.#ports.stoodStillSince(sinceMs)) {
       return hasCeased;
     }

@@ -59,11 +59,11 @@ function histogram({ commands }: Call, args: readonly Buffer[]): Reply {
   const found = args.length > 2 ? asked.flatMap((entry) => withSubcommands(entry)) : commands.all;
   return new MapReply(
     found
-      .filter(({ counters }) => counters.calls > 0)
+      .filter(({ counters }) => counters.durations.count > 0)
       .map(({ fullName, counters }) => [
         fullName,
         new MapReply([
-          ['calls', counters.calls],
+          ['calls', counters.durations.count],
           ['histogram_usec', new MapReply(counters.durations.cumulative())],
         ]),
       ]),

@@ -14,18 +14,25 @@ function storeOf({ unit, coordinator, ports }: Call): Coordinator {
 /** Compiled, and read again where that is due. `wanted`: the one function that is needed. */
 export function librariesOf(call: Call, wanted?: string): Later<Libraries> {
   const { functions, ports } = call;
+  if (!hasFunctionStorage(call)) return new Map();
   const { clock } = ports.system;
   return functions.current(clock, wanted) ?? functions.read(storeOf(call), clock, wanted);
 }
 
 /** As they are stored now. */
 export function storedLibraries(call: Call): Promise<Libraries> {
+  if (!hasFunctionStorage(call)) return Promise.resolve(new Map());
   return call.functions.read(storeOf(call), call.ports.system.clock);
+}
+
+/** False if the database of the function libraries holds the keys of clients instead. */
+function hasFunctionStorage({ ports }: Pick<Call, 'ports'>): boolean {
+  return ports.settings.number('databases') <= functionsDb;
 }
 
 /** `source` is owned. */
 export function libraryFrom({ ports }: Call, source: Buffer): KnownLibrary {
-  if (ports.settings.number('databases') > functionsDb) {
+  if (!hasFunctionStorage({ ports })) {
     throw new RedisError(`ERR functions need room: set databases to ${functionsDb} or less`);
   }
   return compiled(source, ports.system.clock);
@@ -67,6 +74,7 @@ export async function store(call: Call, libraries: readonly KnownLibrary[]): Pro
 
 /** Whether all of them were there. */
 export async function remove(call: Call, names: readonly string[]): Promise<boolean> {
+  if (!hasFunctionStorage(call)) return false;
   let wereThere = true;
   for (const name of names) {
     const { applied } = await storeOf(call).update(functionsDb, keyOf(name), { kind: 'delete' });

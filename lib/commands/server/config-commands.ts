@@ -6,6 +6,7 @@ import { globMatches } from '../../base/glob.ts';
 import { MapReply, ok, type Reply } from '../../protocol/reply.ts';
 import type { Call, Command } from '../command.ts';
 import { helpSubcommand } from '../help.ts';
+import { isEnabledFor } from './protected-actions.ts';
 
 function get({ ports }: Call, args: readonly Buffer[]): Reply {
   const patterns = args.slice(2);
@@ -16,12 +17,19 @@ function get({ ports }: Call, args: readonly Buffer[]): Reply {
   return new MapReply(named.map(([name, value]) => [name, bytesOf(value)]));
 }
 
-function set({ ports }: Call, args: readonly Buffer[]): Reply {
+function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
   if (args.length % 2 !== 0) throw new RedisError(syntaxError);
   const pairs: (readonly [string, string])[] = [];
   for (let at = 2; at + 1 < args.length; at += 2) {
     const [name = emptyBytes, value = emptyBytes] = args.slice(at, at + 2);
     pairs.push([textOf(name).toLowerCase(), textOf(value)]);
+  }
+  const isProtected = pairs.some(([name]) => name === 'dbfilename');
+  if (isProtected && !isEnabledFor({ ports, session }, 'enable-protected-configs')) {
+    throw new RedisError(
+      "ERR CONFIG SET failed (possibly related to argument 'dbfilename') - " +
+        "can't set protected config",
+    );
   }
   ports.settings.set(pairs);
   return ok;

@@ -214,12 +214,14 @@ function commandStatistics({ commands }: Call): InfoFields {
     });
 }
 
-function latencyStatistics({ commands }: Call): InfoFields {
+function latencyStatistics({ commands, ports: { settings } }: Call): InfoFields {
+  if (settings.number('latency-tracking') === 0) return [];
+  const percentiles = settings.text('latency-tracking-info-percentiles').match(/\S+/g) ?? [];
   return commands.all
-    .filter(({ counters }) => counters.calls > 0)
+    .filter(({ counters }) => counters.calls > 0 && counters.durations.count > 0)
     .map(({ fullName, counters: { durations } }) => [
       `latency_percentiles_usec_${fullName}`,
-      [50, 99, 99.9].map((at) => `p${at}=${durations.percentileUs(at).toFixed(3)}`).join(','),
+      percentiles.map((at) => `p${at}=${durations.percentileUs(Number(at)).toFixed(3)}`).join(','),
     ]);
 }
 

@@ -7,6 +7,7 @@ import { type Call, type Command, drawn } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
 import { info } from './info.ts';
+import { isEnabledFor } from './protected-actions.ts';
 import { waitCommand } from './wait.ts';
 
 function time(call: Call): Reply {
@@ -21,14 +22,11 @@ const debugNotAllowed =
   'run it from a local connection, otherwise you need to set this option in the configuration ' +
   'file, and then restart the server.';
 
-const localAddress = /^(127\.|::1:|\[::1\]:|::ffff:127\.)/;
-
 /**
  * DEBUG SLEEP holds up its own connection and not the node, so that other clients need not wait.
  */
 function debug({ session, ports }: Call, args: readonly Buffer[]): Later<Reply> {
-  const allowed = ports.settings.text('enable-debug-command');
-  if (allowed === 'no' || (allowed === 'local' && !localAddress.test(session.address))) {
+  if (!isEnabledFor({ ports, session }, 'enable-debug-command')) {
     throw new RedisError(debugNotAllowed);
   }
   const [, word, duration] = args;

@@ -3,6 +3,7 @@
  * what other keys say of them.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { Element } from '../../collections/ordering.ts';
@@ -127,12 +128,16 @@ function ordered(
   }
   if (by !== undefined) need(call, [by], items);
   const weightOf = by && valuesBy(call, by);
+  // As in Redis, a stored result does not depend on the locale.
+  const collates = isAlphabetic && request.storeAt === undefined;
+  const collator = collates ? collatorOf(call.ports.settings.text('locale-collate')) : undefined;
   const weighed = mapPaced(call, items, (item) => {
-    const weight = weightOf === undefined ? item : weightOf(item);
+    const bytes = weightOf === undefined ? item : weightOf(item);
+    const weight = collator && bytes ? fromMapKey(bytes).toString() : bytes;
     return { item, weight, score: isAlphabetic ? 0 : scoreOf(weight) };
   });
   const order = isAlphabetic
-    ? (a: Weighed, b: Weighed) => compareWeights(a.weight, b.weight)
+    ? (a: Weighed, b: Weighed) => compareWeights(a.weight, b.weight, collator)
     : (a: Weighed, b: Weighed) => compare(a.score, b.score) || compare(a.item, b.item);
   const sorted = sortedPaced(call, weighed, (a, b) => (isDescending ? order(b, a) : order(a, b)));
   return sorted.map(({ item }) => item);
@@ -160,10 +165,14 @@ function compare<T extends string | number>(a: T, b: T): number {
 }
 
 /** What is missing comes first. */
-function compareWeights(a: string | undefined, b: string | undefined): number {
+function compareWeights(
+  a: string | undefined,
+  b: string | undefined,
+  collator: Intl.Collator | undefined,
+): number {
   if (a === undefined || b === undefined)
     return compare(Number(a !== undefined), Number(b !== undefined));
-  return compare(a, b);
+  return collator?.compare(a, b) || compare(a, b);
 }
 
 /** The first place that LIMIT takes of so many, and the one behind the last. */

@@ -43,6 +43,7 @@ const capabilities = [
   'cursors',
   'shared-parcels',
   'keyless-batches',
+  'more-databases',
 ] as const;
 export type Capability = (typeof capabilities)[number];
 

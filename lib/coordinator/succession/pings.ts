@@ -11,7 +11,9 @@
  *   varint abilities | varint term (terms.ts) | time of the ring u48 (ms) | varint 1 + round trip
  *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have |
  *   u8 1 if it may lack records that it has held (common/damage.ts) | u8 1 if this process has
- *   emptied its disk (handoff/refill.ts)
+ *   emptied its disk (handoff/refill.ts) | client endpoint (ring/client-endpoint.ts)
+ *
+ * There is one flush stamp per database, so n is also the sender's number of databases.
  *
  * Nodes of the first release send nothing behind the flush stamps and ignore what is there, so this
  * is where a ping grows.
@@ -23,14 +25,17 @@ import type { DiskState } from '../../membership/disk-memory.ts';
 import type { Said } from '../../membership/membership.ts';
 import type { RingClock } from '../../membership/ring-clock.ts';
 import type { Trackers } from '../../membership/topology.ts';
-import type { FlushStamps } from '../../records/flush-stamps.ts';
+import { databasesMax, type FlushStamps } from '../../records/flush-stamps.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { type ClientEndpoint, readEndpoint } from '../../ring/client-endpoint.ts';
 import { type Abilities, ownAbilities } from './capabilities.ts';
 import { coordinatesIn, firstTerm, type Term } from './terms.ts';
 
 export interface PingsOptions {
   readonly bootNonce: number;
-  readonly databases: number;
+  readonly databases: { readonly current: number; raiseTo(count: number): void };
+  /** This node's encoded client endpoint. */
+  endpoint(): Buffer;
   /** How far this node is with the layouts. */
   trackers(): Trackers;
   disk(): Omit<DiskState, 'nonce'> & Pick<Said, 'isEmptied'>;
@@ -57,6 +62,8 @@ export interface Announced {
   readonly nearestMs: number | undefined;
   readonly common: Abilities;
   readonly isDamaged: boolean;
+  /** Absent from the pings of older versions. */
+  readonly endpoint?: ClientEndpoint;
 }
 
 const version = 3;
@@ -67,6 +74,7 @@ export class Pings {
   readonly #options: PingsOptions;
   #encoded: Buffer | undefined;
   #encodedStamps: FlushStamps | undefined;
+  #encodedDatabases = 0;
 
   constructor(replica: Replica, clock: RingClock, options: PingsOptions) {
     this.#replica = replica;
@@ -76,15 +84,18 @@ export class Pings {
 
   body(): Buffer {
     const { flushed } = this.#replica;
-    if (this.#encodedStamps !== flushed) {
+    const databases = this.#options.databases.current;
+    if (this.#encodedStamps !== flushed || this.#encodedDatabases !== databases) {
       this.#encodedStamps = flushed;
-      const writer = new ByteWriter(8 * this.#options.databases).varint(this.#options.databases);
-      for (let db = 0; db < this.#options.databases; db += 1) writer.stamp(flushed.of(db));
+      this.#encodedDatabases = databases;
+      const writer = new ByteWriter(8 * databases).varint(databases);
+      for (let db = 0; db < databases; db += 1) writer.stamp(flushed.of(db));
       this.#encoded = writer.done();
     }
     const { adopted, complete, reading, oldest } = this.#options.trackers();
     const { opened, synced, isEmptied } = this.#options.disk();
-    return new ByteWriter(64 + 8 * this.#options.databases)
+    const endpoint = this.#options.endpoint();
+    return new ByteWriter(64 + 8 * databases + endpoint.length)
       .byte(version)
       .u48(this.#options.bootNonce)
       .u48(this.#clock.own.wallMs())
@@ -102,6 +113,7 @@ export class Pings {
       .varint(this.#options.common())
       .byte(this.#options.isDamaged() ? 1 : 0)
       .byte(isEmptied ? 1 : 0)
+      .bytes(endpoint)
       .done();
   }
 
@@ -116,6 +128,7 @@ export class Pings {
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
     const flushStamps: Stamp[] = [];
     for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
+    if (flushStamps.length > databasesMax) throw reader.error('has too many databases');
     const { abilities, term } = readAbilities(reader);
     // Members that know no ring time go by their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
@@ -125,11 +138,20 @@ export class Pings {
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
     // Older nodes do not say it, and count as emptied while they fill themselves anew.
     const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
+    const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
     this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
-    const databases = Math.min(flushStamps.length, this.#options.databases);
-    for (let db = 0; db < databases; db += 1) this.#replica.hearFlush(db, flushStamps[db] as Stamp);
+    this.#options.databases.raiseTo(flushStamps.length);
+    for (const [db, stamp] of flushStamps.entries()) this.#replica.hearFlush(db, stamp);
     this.#clock.hear(member, { wallMs, ringMs, isServing: coordinatesIn(term) }, sentAfterMs);
-    this.#options.announced(member, { nonce, abilities, term, nearestMs, common, isDamaged });
+    this.#options.announced(member, {
+      nonce,
+      abilities,
+      term,
+      nearestMs,
+      common,
+      isDamaged,
+      ...optional,
+    });
   }
 }
 

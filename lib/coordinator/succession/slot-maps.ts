@@ -4,6 +4,7 @@
  * it can be cached.
  */
 import type { Member } from '../../gossip/member.ts';
+import type { ClientEndpoint } from '../../ring/client-endpoint.ts';
 import type { Layout } from '../../ring/layout.ts';
 import { type SlotMap, type SlotMapMember, slotMapOf, slotsOfSelf } from '../../ring/slot-map.ts';
 import type { SlotSet } from '../../ring/slot-set.ts';
@@ -20,7 +21,13 @@ export interface ShownRing {
   onChange(listener: () => void): void;
 }
 
+interface Endpoints {
+  get(id: string): ClientEndpoint | undefined;
+  onChange(listener: () => void): void;
+}
+
 export class SlotMaps {
+  readonly #endpoints: Endpoints | undefined;
   readonly #ring: ShownRing;
   #map: SlotMap | undefined;
   #slots: SlotSet | undefined;
@@ -29,11 +36,14 @@ export class SlotMaps {
   #members = '';
   #mayDiffer = true;
 
-  constructor(ring: ShownRing) {
+  constructor(ring: ShownRing, endpoints?: Endpoints) {
     this.#ring = ring;
-    ring.onChange(() => {
+    this.#endpoints = endpoints;
+    const invalidate = (): void => {
       this.#mayDiffer = true;
-    });
+    };
+    ring.onChange(invalidate);
+    endpoints?.onChange(invalidate);
   }
 
   current(): SlotMap {
@@ -65,7 +75,9 @@ export class SlotMaps {
       const member = members[number];
       if (member === undefined) return [];
       const { id, host, port, peerPort } = member;
-      return [{ id, host, port, peerPort, state: this.#ring.stateOf(number) }];
+      const state = this.#ring.stateOf(number);
+      const announced = this.#endpoints?.get(id);
+      return [{ id, host, port, peerPort, state, ...(announced && { announced }) }];
     });
   }
 }

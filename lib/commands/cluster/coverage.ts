@@ -1,0 +1,62 @@
+/**
+ * Enforces `cluster-require-full-coverage yes`: while CLUSTER INFO reports `cluster_state:fail`,
+ * commands on keys are refused even if their own slot is available.
+ */
+import type { SlotMap } from '../../ring/slot-map.ts';
+import type { CommandEntry } from '../command-index.ts';
+import { isCluster, type Ports } from '../ports.ts';
+import type { Session } from '../session.ts';
+
+const down = 'CLUSTERDOWN The cluster is down';
+const readOnly = `${down} and only accepts read commands`;
+const shardCommands = new Set(['spublish', 'ssubscribe', 'sunsubscribe']);
+
+export class Coverage {
+  readonly #ports: Pick<Ports, 'settings' | 'slotMap'>;
+  #isRequired = false;
+  #checkedMap: SlotMap | undefined;
+  #hasGap = false;
+
+  constructor(ports: Pick<Ports, 'settings' | 'slotMap'>) {
+    this.#ports = ports;
+    const update = (): void => {
+      this.#isRequired = isCluster(ports) && this.#isOn('cluster-require-full-coverage');
+    };
+    ports.settings.onChange('cluster-require-full-coverage', update);
+    update();
+  }
+
+  /** Returns the error for a request, or undefined if it may run. */
+  refusalOf(session: Session, entry: CommandEntry, args: readonly Buffer[]): string | undefined {
+    if (!this.#isRequired || !this.#isDown()) return undefined;
+    if (entry.fullName !== 'exec') return this.#refusalWhileDown(entry, args);
+    for (const queued of session.queue ?? []) {
+      const refusal = this.#refusalWhileDown(queued.entry, queued.args);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
+  #refusalWhileDown(entry: CommandEntry, args: readonly Buffer[]): string | undefined {
+    if (shardCommands.has(entry.fullName)) {
+      return this.#isOn('cluster-allow-pubsubshard-when-down') ? undefined : down;
+    }
+    if (entry.keysOf(args).length === 0) return undefined;
+    if (!this.#isOn('cluster-allow-reads-when-down')) return down;
+    return entry.mayWrite ? readOnly : undefined;
+  }
+
+  #isDown(): boolean {
+    const map = this.#ports.slotMap();
+    if (map !== this.#checkedMap) {
+      this.#checkedMap = map;
+      const isDown = (owner: number): boolean => map.members[owner]?.state === 'down';
+      this.#hasGap = map.runs.some(({ owners }) => owners.every(isDown));
+    }
+    return this.#hasGap;
+  }
+
+  #isOn(directive: string): boolean {
+    return this.#ports.settings.number(directive) === 1;
+  }
+}
