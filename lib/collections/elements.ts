@@ -22,6 +22,10 @@ const unhashedMapMax = 64;
 /** Slabs are laid out anew once they hold less than this part of the most that they have held. */
 const shrunkTo = 1 / 64;
 
+/** Approximate memory of an order over a `MapStore`. A `SlabStore` counts its order itself. */
+const orderBaseBytes = 1500;
+const orderItemBytes = 24;
+
 const hashes = 2 ** 32;
 
 /** If more have changed, all have to be looked at. */
@@ -55,7 +59,8 @@ export class Elements {
 
   /** The memory that they take, roughly. */
   get bytes(): number {
-    return this.#store.bytes;
+    const orderBytes = this.#isInSlabs ? 0 : orderBaseBytes + this.size * orderItemBytes;
+    return this.#store.bytes + this.#kept.length * orderBytes;
   }
 
   has(name: string): boolean {

@@ -14,6 +14,9 @@ const ownFiles = 128;
 /** For Node and the engine, and the requests in hand. */
 const ownMemoryBytes = 192 * 1024 * 1024;
 
+/** Memory for each byte of `cache-bytes`: records, collections, their loads and their garbage. */
+const memoryPerCacheByte = 2;
+
 /** How many clients fit. Half of a limit that is very low is left to them. */
 function clientsWithin(openFilesMax: number): number {
   return Math.max(1, openFilesMax - Math.min(ownFiles, Math.ceil(openFilesMax / 2)));
@@ -39,7 +42,8 @@ export function fitMaxclients(config: Config, openFilesMax: number, log: Log): v
 
 /** A quarter of a memory that is very small is left to the cache. */
 export function fitCache(config: Config, memoryMaxBytes: number, log: Log): void {
-  const most = Math.floor(Math.max(memoryMaxBytes - ownMemoryBytes, memoryMaxBytes / 4));
+  const fitting = (memoryMaxBytes - ownMemoryBytes) / memoryPerCacheByte;
+  const most = Math.floor(Math.max(fitting, memoryMaxBytes / 4));
   const wanted = config.number('cache-bytes');
   if (wanted <= most) return;
   config.give('cache-bytes', [String(most)]);

@@ -103,6 +103,7 @@ function recordFields(anatomy: Shown): InfoFields {
     ['storage_state', stateOf(anatomy)],
     ['storage_bytes', store.sizeBytes()],
     ['cache_used_bytes', replica.cacheBytes],
+    ['collection_cache_used_bytes', replica.elements.collections.bytes],
     ['epoch_renewals', replica.actors.renewals],
   ];
 }

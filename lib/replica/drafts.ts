@@ -19,7 +19,7 @@ import { Collection } from './collections/collection.ts';
 import type { ElementWatch } from './collections/element-watch.ts';
 import { Draft, type OpenDraft, standIn } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
-import type { DoesWithout } from './look-up.ts';
+import type { LoadOptions } from './look-up.ts';
 import type { PeerStamps } from './peer-stamps.ts';
 import type { RowChanges } from './row-changes.ts';
 import { RowBatch, type RowSink } from './rows/row-batch.ts';
@@ -52,18 +52,20 @@ export class Drafts {
 
   /**
    * Runs `body` in one turn, once the rows of these keys, and their elements, are in memory. `open`
-   * hands out any key of which that is true. `doesWithout`: see look-up.ts.
+   * hands out any key of which that is true. `options`: see look-up.ts.
    */
   together<T>(
     places: readonly Place[],
     nowMs: number,
     body: (open: OpenDraft) => T,
-    doesWithout?: DoesWithout,
+    options: LoadOptions = {},
   ): Later<T> {
     const { collections } = this.#elements;
+    const { doesWithout, usesSummaries = false, isRerun = false } = options;
     const lacks = (place: Place, found: Buffer | undefined): boolean =>
       found !== undefined &&
       this.#lacksElements(place, found) &&
+      !(usesSummaries && collections.findSummarized(place)) &&
       doesWithout?.(this.of(place, found, nowMs)) !== true;
     const run = (find: FindRow): Later<T> => {
       const missing = places.filter((place) => lacks(place, find(place)));
@@ -72,23 +74,23 @@ export class Drafts {
         return body((place, flushedBy) => {
           const found = find(place);
           return found && !lacks(place, found)
-            ? this.of(place, found, nowMs, flushedBy)
+            ? this.of(place, found, nowMs, flushedBy, usesSummaries)
             : undefined;
         });
       }
       const letGo = collections.need(places);
-      return this.#loadAll(missing, find)
+      return this.#loadAll(missing, find, usesSummaries && missing.length > 1)
         .then(() =>
           places.every((place) => find(place) !== undefined)
             ? run(find)
-            : this.together(places, nowMs, body, doesWithout),
+            : this.together(places, nowMs, body, options),
         )
         .finally(letGo);
     };
     // Keys whose elements have to be loaded are held meanwhile, so that nothing overtakes.
     const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
     // A unit asks for elements when it has run without them.
-    const goesOn = places.some(({ isElement }) => isElement);
+    const goesOn = isRerun || places.some(({ isElement }) => isElement);
     return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
   }
 
@@ -100,10 +102,13 @@ export class Drafts {
     }
   }
 
-  async #loadAll(heads: readonly Place[], find: FindRow): Promise<void> {
+  /** `mayShrink`: collections that do not fit into the cache are reduced to their summaries. */
+  async #loadAll(heads: readonly Place[], find: FindRow, mayShrink: boolean): Promise<void> {
+    const { collections } = this.#elements;
     const load = (head: Place): Later<void> => {
       const found = find(head);
-      return found && this.#elements.collections.load(head, nonEmpty(found));
+      const loaded = found && collections.load(head, nonEmpty(found));
+      return mayShrink ? after(loaded, () => collections.shrinkPinned(head)) : loaded;
     };
     for (let at = 0; at < heads.length; at += loadsMax) {
       await Promise.all(heads.slice(at, at + loadsMax).map(load));
@@ -151,14 +156,15 @@ export class Drafts {
   }
 
   /** `found`: the newest row of the key; empty: there is none. */
-  of(place: Place, found: Buffer, nowMs: number, flushedBy = 0): Draft {
+  of(place: Place, found: Buffer, nowMs: number, flushedBy = 0, usesSummary = false): Draft {
     const row = nonEmpty(found);
     const flushed = this.#ports.flushed().of(place.db);
     const issuers = this.#changes.issuersOf(place);
     if (flushedBy <= flushed) {
       const current = new CurrentRow(row, flushed, nowMs, issuers);
       const { collections } = this.#elements;
-      const atFirst = place.isElement ? undefined : collections.glance(place);
+      let atFirst = place.isElement ? undefined : collections.glance(place);
+      if (usesSummary && !place.isElement) atFirst ??= collections.findSummarized(place);
       const draft = new Draft(place, row, current, collections, atFirst);
       // Its last element may have gone at a time when it was not in memory.
       const kind = atFirst?.size === 0 && row !== undefined ? draft.collectionShown : 0;

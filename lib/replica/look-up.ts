@@ -15,6 +15,15 @@ export type LookUp = 'reads' | 'writes';
 /** Whether a unit can do without the elements of this key in memory. */
 export type DoesWithout = (head: Draft) => boolean;
 
+/** How much of its collections a transaction needs in memory. By default it needs all. */
+export interface LoadOptions {
+  readonly doesWithout?: DoesWithout | undefined;
+  /** A summary may stand in for an evicted collection (collections/summary.ts). */
+  readonly usesSummaries?: boolean;
+  /** The transaction has run before, and keeps its place ahead of later commands. */
+  readonly isRerun?: boolean;
+}
+
 /** What several commands or units do together; undefined: one of them needs whole collections. */
 export function lookUpOfAll<T>(
   all: readonly T[],

@@ -226,6 +226,7 @@ export class Replica {
       if (corrupt !== undefined)
         return this.#overCorrupt(place, (all) => change(row, pending, all));
       if (row === undefined || collectionIn(row) === 0) return change(row, pending);
+      if (this.elements.collections.findSummarized(place)) return change(row, pending);
       // The key is held meanwhile, so this stays its row.
       const kept = own(row);
       return after(this.#withCollection(place, kept), () => change(kept, pending));

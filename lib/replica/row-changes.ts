@@ -73,7 +73,9 @@ export class RowChanges {
       this.issuersOf(place),
     );
     if (row !== undefined && collectionIn(row) !== 0) {
-      current.elements = this.#elements.collections.find(place, row)?.seen ?? nothingSeen;
+      const { collections } = this.#elements;
+      const collection = collections.find(place, row) ?? collections.findSummarized(place);
+      current.elements = collection?.seen ?? nothingSeen;
     }
     return current;
   }

@@ -37,6 +37,7 @@ import { valuesUnder, valueUnder } from '../records/element-values.ts';
 import { collectionValue, fillActor } from '../records/fills.ts';
 import { type Place, placeOfCrate, placeOfElement, placeOfStorageKey } from '../records/place.ts';
 import { type Collection, orders } from '../replica/collections/collection.ts';
+import { rankIn, type Summary, withElement } from '../replica/collections/summary.ts';
 import { afterChange, type Watermark } from '../replica/collections/watermark.ts';
 import type { Draft } from '../replica/draft.ts';
 import type { Random } from '../runtime/ports.ts';
@@ -51,6 +52,8 @@ export interface UnitChanges {
   openElement(place: Place): Draft;
   /** The same, but a run that lacks anything ends here. */
   needElement(place: Place): Draft;
+  /** Aborts the run, which is repeated with full collections in place of summaries. */
+  needFullCollection(head: Place): never;
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
@@ -127,7 +130,7 @@ export class KeyElements {
   }
 
   get size(): number {
-    return this.#elements()?.size ?? 0;
+    return this.#summary()?.size ?? this.#elements()?.size ?? 0;
   }
 
   /** Whether there are any. */
@@ -140,14 +143,27 @@ export class KeyElements {
   }
 
   has(name: string): boolean {
-    return this.#known === undefined
-      ? this.#read(name) !== undefined
+    return this.#known === undefined || this.#known.summary !== undefined
+      ? this.get(name) !== undefined
       : this.#elements()?.has(name) === true;
   }
 
   get(name: string): string | undefined {
     if (this.#known === undefined) return this.#read(name);
+    const summary = this.#summary();
+    if (summary !== undefined) return this.#getEvicted(summary, name);
     return this.#elements()?.get(name) ?? (this.#head.mayLookUp ? this.#guess(name) : undefined);
+  }
+
+  #getEvicted({ names }: Summary, name: string): string | undefined {
+    if (names !== undefined) {
+      if (name < names.first || name > names.last) return undefined;
+      if (name === names.first && names.firstValue !== undefined) return names.firstValue;
+    }
+    const { fills, cleared } = this.#collection();
+    // An element in a crate has no row of its own.
+    if (fills.length > 0) this.#changes.needFullCollection(this.#head.place);
+    return valueUnder(cleared, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
   /** Fields and scores mean something without the other elements. */
@@ -191,15 +207,24 @@ export class KeyElements {
 
   #put(name: string, value: string, isNew: boolean): string | undefined {
     if (!this.#isShown() || this.#isHollow()) this.#begin();
-    const collection = this.#collection();
+    const summary = this.#summary();
+    const collection = summary === undefined ? this.#full() : this.#collection();
     const draft = this.#changes.openElement(this.#placeOf(name, isNew));
-    const elements = collection.of(elementKinds[this.kind]);
     const bytes = brieflyFrom(value);
     const dot = collection.fills.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
-        ? besideFills(draft, collection, !isNew && elements.has(name), bytes)
+        ? besideFills(draft, collection, !isNew && this.has(name), bytes)
         : putCoveringAll(draft, plainSibling(dot, bytes));
+    if (summary !== undefined) {
+      const old = isNew ? undefined : this.#getEvicted(summary, name);
+      collection.summary = withElement(summary, name, value, old === undefined);
+      this.#change(draft, record, old === undefined ? undefined : dot, () => {
+        collection.summary = summary;
+      });
+      return old;
+    }
+    const elements = collection.of(elementKinds[this.kind]);
     const before = isNew ? undefined : elements.set(name, value);
     if (isNew) elements.add(name, value);
     collection.keepOrder(elementKinds[this.kind]);
@@ -253,7 +278,7 @@ export class KeyElements {
    * over since, and they do not count any more.
    */
   fill(fill: Dot, elements: Elements): boolean {
-    const collection = this.#collection();
+    const collection = this.#full();
     if (covered(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasCratesOf(fill)) return false;
     this.#begin(0, [fill]);
@@ -276,7 +301,7 @@ export class KeyElements {
 
   /** A copy for another key, to be made in short steps. */
   copyFor(target: KeyElements): KeyCopy {
-    const source = this.#collection().of(elementKinds[this.kind]);
+    const source = this.#full().of(elementKinds[this.kind]);
     return { seen: this.seen, elements: new ElementsCopy(source, target.newDestination()) };
   }
 
@@ -285,7 +310,7 @@ export class KeyElements {
     // They may have been read anew, where memory is scarce, without a change.
     const isSame = compareVersions(seen, source.seen) === 'equal';
     const changed =
-      elements.changedIn(source.#collection().of(elementKinds[source.kind])) ??
+      elements.changedIn(source.#full().of(elementKinds[source.kind])) ??
       (isSame ? new Set<string>() : undefined);
     if (changed === undefined || !this.fill(fill, elements.destination.into)) return false;
     for (const name of changed) {
@@ -325,6 +350,7 @@ export class KeyElements {
     }
     place.changedIn = collection;
     this.#changes.change(draft, record, () => {
+      collection.rolledBack();
       collection.seen = seen;
       collection.watermark = watermark;
       place.changedIn = undefined;
@@ -377,6 +403,19 @@ export class KeyElements {
     return elements.ranked(order);
   }
 
+  /** The lowest or highest name. Unlike `ranked`, this does not reload an evicted collection. */
+  outerName(end: 'first' | 'last'): string | undefined {
+    const name = this.#summary()?.names?.[end];
+    return name ?? this.ranked('name').at(end === 'first' ? 0 : this.size - 1)?.name;
+  }
+
+  /** The number of names that sort before this one, from the summary if possible. */
+  rankOfName(name: string): number {
+    const summary = this.#summary();
+    const rank = summary && rankIn(summary, name);
+    return rank ?? this.ranked('name').rankOf({ name, value: '', hash: 0 });
+  }
+
   /** `count` different elements, or all, each as likely as any other. */
   sample(count: number, random: Random): readonly Element[] {
     return this.#elements()?.sample(count, (limit) => random.below(limit)) ?? [];
@@ -415,9 +454,23 @@ export class KeyElements {
     return this.#known ?? this.#head.collection;
   }
 
+  /** The collection with all its elements. Aborts the run if they have to be reloaded. */
+  #full(): Collection {
+    const collection = this.#collection();
+    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#head.place);
+    return collection;
+  }
+
+  /** Defined if the key is live and its elements were evicted. */
+  #summary(): Summary | undefined {
+    const summary = this.#known?.summary;
+    if (summary === undefined) return undefined;
+    return summary.kind === elementKinds[this.kind] && this.#isShown() ? summary : undefined;
+  }
+
   /** undefined: the time of the key is over, and theirs with it. */
   #elements(): Elements | undefined {
-    return this.#isOver() ? undefined : this.#collection().of(elementKinds[this.kind]);
+    return this.#isOver() ? undefined : this.#full().of(elementKinds[this.kind]);
   }
 
   /**

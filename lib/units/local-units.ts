@@ -57,6 +57,7 @@ export class LocalUnits implements Units {
 /** The data of one node as one unit sees them. */
 class LocalGround implements UnitGround {
   nowMs: number;
+  usesSummaries = true;
   readonly limits: UpdateLimits;
   readonly outside: Coordinator;
   readonly locator: Locator;
@@ -107,7 +108,12 @@ class LocalGround implements UnitGround {
     const { nowMs } = this;
     if (gates.areOpen) {
       const looksUp = this.#looksUp;
-      return replica.drafts.together(places, nowMs, turn, looksUp && doesWithout[looksUp]);
+      const { usesSummaries } = this;
+      return replica.drafts.together(places, nowMs, turn, {
+        doesWithout: looksUp && doesWithout[looksUp],
+        usesSummaries,
+        isRerun: !usesSummaries,
+      });
     }
     const slots = new Set(places.map(({ slot }) => slot));
     return gates.hold([...slots], () =>

@@ -36,6 +36,7 @@ export interface Terms {
   /** How many answers are enough for a key. */
   readonly rOf: (place: Place) => number;
   readonly looksUp: LookUp | undefined;
+  readonly usesSummaries: boolean;
   readonly loan: Loan;
   readonly life: Life;
 }
@@ -62,7 +63,7 @@ export class QuorumDrafts {
     turn: (nowMs: number, known: OpenDraft, open: OpenDraft) => A,
   ): Promise<{ readonly answer: A } | undefined> {
     const { replica, system, expiries, succession } = this.#parts;
-    const { looksUp, loan, life } = terms;
+    const { looksUp, usesSummaries, loan, life } = terms;
     const { flushed } = replica;
     const { epoch } = replica.actors;
     const beganMs = system.clock.monotonicMs();
@@ -94,7 +95,8 @@ export class QuorumDrafts {
       return { answer };
     };
     const doesWithout = looksUp && doesWithoutIn(known, looksUp);
-    const decide = () => replica.drafts.together(places, nowMs, decideOn, doesWithout);
+    const decide = () =>
+      replica.drafts.together(places, nowMs, decideOn, { doesWithout, usesSummaries });
     try {
       const decided = await decide();
       if (decided !== undefined) return decided;

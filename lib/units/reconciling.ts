@@ -39,7 +39,7 @@ export function remedyFor(draft: Draft): Remedy {
 
 /** Two sides have made collections of different types, and the one that shows has no elements. */
 export function withoutEmptied({ collection, collectionShown, record }: Draft): Record | undefined {
-  if (collectionShown === 0 || collection.of(collectionShown).size > 0) return undefined;
+  if (collectionShown === 0 || collection.sizeOf(collectionShown) > 0) return undefined;
   const isEmptied = ({ kind, bytes }: Sibling): boolean =>
     kind === siblingKind.collection && bytes[0] === collectionShown;
   const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };

@@ -51,6 +51,8 @@ export interface Waiting extends Turn {
   readonly known: readonly Place[];
   readonly needs: UnitNeeds;
   readonly life: Life;
+  /** See `UnitGround`. */
+  readonly usesSummaries: boolean;
   /** A read that it shared with others has failed. */
   isAlone: boolean;
   run(basis: Basis): void;
@@ -73,6 +75,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   parcel: Parcel | undefined;
   readonly limits: UpdateLimits;
   nowMs = 0;
+  usesSummaries = true;
   readonly #around: UnitSurroundings;
   readonly #parts: UnitParts;
   readonly #body: (unit: Unit) => T;
@@ -255,6 +258,10 @@ class WaitingRun<T, A> implements Waiting {
 
   get needs(): UnitNeeds {
     return this.life.needs;
+  }
+
+  get usesSummaries(): boolean {
+    return this.life.usesSummaries;
   }
 
   run(basis: Basis): void {

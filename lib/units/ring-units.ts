@@ -122,7 +122,8 @@ export class RingUnits implements Units {
       // Only from the loan on does this node keep the rows of keys that get other owners.
       if (!this.#owns(places)) return waiting;
       const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
-      const terms = { rOf: answersFor(this.#parts, waiting), looksUp, loan, life };
+      const usesSummaries = waiting.every((one) => one.usesSummaries);
+      const terms = { rOf: answersFor(this.#parts, waiting), looksUp, usesSummaries, loan, life };
       const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
         const voids = new VoidRuns(open, known);
         const nowMs = clock.monotonicMs();

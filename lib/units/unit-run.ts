@@ -17,6 +17,8 @@ import type { UnitView } from './unit-view.ts';
 export interface UnitGround extends Ground {
   /** Any key that can be had at once. Left out: units have to wait for theirs. */
   readonly openNow?: OpenDraft | undefined;
+  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
+  usesSummaries?: boolean;
   /** Takes over a void run, whose changes it reverts before this turn is over. */
   readonly keepVoid?: (view: UnitView) => void;
   /** Runs `turn` once these keys are in memory; `open` may be asked for any key. */
@@ -49,6 +51,8 @@ const readOnly = {
 
 /** Keys of one unit. */
 const keysMax = 1_000_000;
+/** With summaries each element lookup can cost a rerun. After this many, load the collections. */
+const summaryRerunsMax = 8;
 
 /** The result of one run: the answer, or what must be waited for. */
 type Turn<T> = { readonly value: Later<T> } | { readonly lacks: Later<void> };
@@ -58,7 +62,7 @@ export class UnitRun<T> {
   readonly #body: (unit: Unit) => T;
   #places: readonly Place[];
   readonly #steps = new Steps();
-  #hasLoaded = false;
+  #reruns = 0;
 
   constructor(ground: UnitGround, places: readonly Place[], body: (unit: Unit) => T) {
     this.#ground = ground;
@@ -147,12 +151,14 @@ export class UnitRun<T> {
     return isReader ? done.then(answer, () => this.start()) : done.then(answer);
   }
 
-  #load({ view: { missing, drafts }, soundAt, soundRequest }: RunningUnit): Later<void> {
+  #load({ view, soundAt, soundRequest }: RunningUnit): Later<void> {
+    const { missing, drafts, needsFullCollections } = view;
     if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));
     // A load may push out keys that were there: from the second on, those are loaded with it.
-    const wanted = this.#hasLoaded ? [...missing, ...drafts.map(({ place }) => place)] : missing;
-    this.#hasLoaded = true;
+    const wanted = this.#reruns > 0 ? [...missing, ...drafts.map(({ place }) => place)] : missing;
+    this.#reruns += 1;
+    if (needsFullCollections || this.#reruns > summaryRerunsMax) this.#ground.usesSummaries = false;
     // All but the first are guesses.
     for (const place of wanted) {
       const isSure = place === missing[0];

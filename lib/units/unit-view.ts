@@ -72,6 +72,8 @@ const noneTaken: readonly Taken[] = [];
 export class UnitView implements Coordinator, UnitChanges {
   /** Keys whose rows have to be loaded before the unit can run. */
   readonly missing: Place[] = [];
+  /** The run was aborted because the summary of an evicted collection was not enough. */
+  needsFullCollections = false;
   readonly written = new WrittenBytes();
   readonly #ground: Ground;
   readonly #openDraft: OpenDraft;
@@ -335,6 +337,12 @@ export class UnitView implements Coordinator, UnitChanges {
     const draft = this.openElement(place);
     if (this.missing.length > 0) throw notHere;
     return draft;
+  }
+
+  needFullCollection(head: Place): never {
+    this.needsFullCollections = true;
+    this.missing.push(head);
+    throw notHere;
   }
 
   #openedElement(place: Place): Draft | undefined {

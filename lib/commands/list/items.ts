@@ -37,7 +37,7 @@ export function push(
   const { random } = call.ports.system;
   const nowMs = wallMsOf(call);
   const positionBeyond = end === 'left' ? positionBefore : positionAfter;
-  let position = itemAt(items, end)?.name;
+  let position = items.outerName(end === 'left' ? 'first' : 'last');
   for (const value of values) {
     position = positionBeyond(position, nowMs, random.u48());
     items.add(position, value);

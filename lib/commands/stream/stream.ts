@@ -66,8 +66,8 @@ export class Stream {
 
   /** The id of the last entry; the lowest id: there is none. */
   get topId(): StreamId {
-    const last = this.elements.ranked('name').at(this.elements.size - 1);
-    return last?.name.startsWith(entries) ? restOf(last.name, entries) : lowestId;
+    const last = this.elements.outerName('last');
+    return last?.startsWith(entries) ? restOf(last, entries) : lowestId;
   }
 
   /** The last id that was given out, whatever has become of its entry. */
@@ -158,8 +158,8 @@ export class Stream {
   }
 
   #rankOf(text: string, order: Order = 'name'): number {
-    const probe = { name: '', value: '', hash: 0, [order]: text };
-    return this.elements.ranked(order).rankOf(probe);
+    if (order === 'name') return this.elements.rankOfName(text);
+    return this.elements.ranked(order).rankOf({ name: '', value: text, hash: 0 });
   }
 
   #walk({ from, to }: IdRange, reverse = false): Iterable<Element> {

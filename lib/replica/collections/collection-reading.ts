@@ -5,7 +5,7 @@
 
 import { own } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
-import { Deferred, type Later, nothing } from '../../base/later.ts';
+import { Deferred, isLater, type Later, nothing } from '../../base/later.ts';
 import type { Dot } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
 import { type Place, placeBehind } from '../../records/place.ts';
@@ -15,6 +15,7 @@ import type { Store } from '../../storage/store.ts';
 import type { Pending } from '../rows/overlay.ts';
 import type { Collection } from './collection.ts';
 import { largeMin } from './found-keys.ts';
+import type { LoadBudget } from './load-budget.ts';
 
 export interface ReadingPorts {
   /** Does all steps, and lets others have their turns between them. */
@@ -43,6 +44,11 @@ const fewChanges = 1000;
 export class CollectionReading {
   /** For those that wait for the collection. */
   readonly done = new Deferred<void>();
+  /** The load is abandoned above this size. Unlimited once a command waits for it. */
+  bytesMax = Number.POSITIVE_INFINITY;
+  /** The size at which it was abandoned; 0 if it was not. */
+  abandonedAtBytes = 0;
+  readonly #budget: LoadBudget | undefined;
   readonly #store: Store;
   readonly #ports: ReadingPorts;
   readonly #head: Place;
@@ -60,7 +66,14 @@ export class CollectionReading {
   #isVoid = false;
 
   /** `collection`: without elements, under the newest row of the key. */
-  constructor(store: Store, ports: ReadingPorts, head: Place, collection: Collection) {
+  constructor(
+    store: Store,
+    ports: ReadingPorts,
+    head: Place,
+    collection: Collection,
+    budget?: LoadBudget,
+  ) {
+    this.#budget = budget;
     this.#store = store;
     this.#ports = ports;
     this.#head = head;
@@ -82,7 +95,14 @@ export class CollectionReading {
     }
     // These are read from the storage, before all else.
     if (crates.length > 0) await Promise.all(crates);
-    await this.#readAll();
+    const admitted = this.#budget?.start(this);
+    if (isLater(admitted)) await admitted;
+    try {
+      await this.#readAll();
+    } finally {
+      this.#budget?.finish(this);
+    }
+    if (this.abandonedAtBytes > 0) return undefined;
     // More come meanwhile. Where they are no fewer, clients have to wait for the rest.
     for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before; ) {
       before = this.#changes.size;
@@ -152,7 +172,7 @@ export class CollectionReading {
         if (!isLeaving) collection.read(key, storageKey.length, value);
       }
     });
-    await inTurns(collection.end());
+    if (this.abandonedAtBytes === 0) await inTurns(collection.end());
   }
 
   /** Passes the sound rows of a range on, page by page. */
@@ -161,6 +181,7 @@ export class CollectionReading {
     count: number,
     take: (rows: readonly Put[]) => Later<void>,
   ): Promise<void> {
+    if (this.abandonedAtBytes > 0) return;
     const cursor = this.#store.cursor(range);
     // The next page is read while this one is taken over.
     let page = cursor.next(count);
@@ -172,6 +193,13 @@ export class CollectionReading {
         const sound = rows.filter(({ key, value }) => this.#store.sound(key, value));
         if (sound.length < rows.length) this.#passOver(rows.filter((row) => !sound.includes(row)));
         await take(sound);
+        const { bytes } = this.#collection;
+        if (bytes > this.bytesMax) {
+          this.abandonedAtBytes = bytes;
+          break;
+        }
+        const resumed = this.#budget?.grow(this, bytes);
+        if (isLater(resumed)) await resumed;
       }
     } finally {
       await page.then(nothing, nothing);

@@ -6,6 +6,7 @@
  * An element is dead once the version vector of its key covers it: deleting a key of any size is
  * one write, and an element that this write has not seen stays (rule: collections).
  */
+import { assert } from '../../base/assert.ts';
 import { textIn } from '../../base/bytes.ts';
 import { type Dot, type Stamp, siblingKind, type VersionVector } from '../../causal/record.ts';
 import { decodeVersionVector, newWinnerView, peekWinner } from '../../causal/record-codec.ts';
@@ -19,6 +20,7 @@ import type { Place } from '../../records/place.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
 import { elementKinds } from '../../storage/element-keys.ts';
 import { OpenedFills } from './opened-fills.ts';
+import { type Summary, summarize, summaryBytes } from './summary.ts';
 import { noWatermark, type Watermark } from './watermark.ts';
 
 /** What has to be changed back if a unit of work is not stored. */
@@ -27,6 +29,7 @@ export interface CollectionState {
   readonly cleared: VersionVector;
   readonly kinds: ReadonlyMap<number, Elements>;
   readonly fills: VersionVector;
+  readonly summary: Summary | undefined;
 }
 
 export class Collection {
@@ -40,6 +43,8 @@ export class Collection {
   holes: readonly Place[] = noPlaces;
   /** What this node has removed or written anew, as far as that allows to drop what is gone. */
   watermark: Watermark = noWatermark;
+  /** Set if the elements were evicted. `of` must not be called then. */
+  summary: Summary | undefined;
   /** The flush that was in force when they were read. */
   readonly flushStamp: Stamp;
   readonly #seed: number;
@@ -51,6 +56,8 @@ export class Collection {
   #fills: VersionVector;
   /** While it is being read. */
   #opened: OpenedFills | undefined;
+  /** The result of `summarized`, which has replaced this collection in the cache. */
+  #replacement: Collection | undefined;
 
   /** `seed`: the hash of the key, which is the same at all nodes. */
   constructor(
@@ -67,13 +74,14 @@ export class Collection {
   }
 
   get bytes(): number {
-    let bytes = 0;
+    if (this.summary !== undefined) return summaryBytes(this.summary);
+    let bytes = this.#opened?.bytes ?? 0;
     for (const elements of this.#kinds.values()) bytes += elements.bytes;
     return bytes;
   }
 
   get size(): number {
-    let size = 0;
+    let size = this.summary?.size ?? 0;
     for (const elements of this.#kinds.values()) size += elements.size;
     return size;
   }
@@ -81,13 +89,40 @@ export class Collection {
   /** A kind of which there are elements; 0: there are none. */
   get anyKind(): number {
     for (const [kind, { size }] of this.#kinds) if (size > 0) return kind;
-    return 0;
+    return this.summary?.kind ?? 0;
+  }
+
+  sizeOf(kind: number): number {
+    return this.summary?.kind === kind ? this.summary.size : (this.#kinds.get(kind)?.size ?? 0);
+  }
+
+  /**
+   * Returns a copy with a summary in place of the elements, or undefined if the collection is
+   * empty, damaged or of mixed kinds. A running transaction may continue to use the original.
+   */
+  summarized(): Collection | undefined {
+    const kind = this.anyKind;
+    const isRegular = !this.isDoubtful && this.holes.length === 0;
+    if (kind === 0 || !isRegular || this.sizeOf(kind) < this.size) return undefined;
+    const copy = new Collection(this.flushStamp, this.#seed, this.#cleared, this.#fills);
+    copy.summary = summarize(kind, this.of(kind), orders.get(kind) === 'name');
+    copy.seen = this.seen;
+    copy.latest = this.latest;
+    copy.watermark = this.watermark;
+    this.#replacement = copy;
+    return copy;
+  }
+
+  /** Call it when a change is undone: a summary that was made meanwhile includes that change. */
+  rolledBack(): void {
+    if (this.#replacement !== undefined) this.#replacement.isDoubtful = true;
   }
 
   /** The elements of a kind, by its code (storage/element-keys.ts). */
   of(kind: number): Elements {
     let elements = this.#kinds.get(kind);
     if (elements === undefined) {
+      assert(this.summary === undefined, 'evicted elements are reloaded before they are used');
       elements = new Elements(this.#seed);
       this.#kinds.set(kind, elements);
     }
@@ -234,6 +269,7 @@ export class Collection {
     if (clears && misses && this.size > 0) return false;
     if (clears) {
       this.#kinds = new Map();
+      this.summary = undefined;
       this.#fills = nothingSeen;
       this.watermark = noWatermark;
     }
@@ -256,11 +292,13 @@ export class Collection {
   }
 
   get state(): CollectionState {
-    const { seen } = this;
-    return { seen, cleared: this.#cleared, kinds: this.#kinds, fills: this.#fills };
+    const { seen, summary } = this;
+    return { seen, cleared: this.#cleared, kinds: this.#kinds, fills: this.#fills, summary };
   }
 
-  restore({ seen, cleared, kinds, fills }: CollectionState): void {
+  restore({ seen, cleared, kinds, fills, summary }: CollectionState): void {
+    this.rolledBack();
+    this.summary = summary;
     this.seen = seen;
     this.#cleared = cleared;
     this.#kinds = kinds as Map<number, Elements>;

@@ -6,6 +6,7 @@
 import { own } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { LinkedMap } from '../../base/linked-map.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { isNamed } from '../../records/fills.ts';
 import type { FlushStamps } from '../../records/flush-stamps.ts';
@@ -18,6 +19,7 @@ import type { Pending } from '../rows/overlay.ts';
 import { Collection } from './collection.ts';
 import { CollectionReading, type ReadingPorts } from './collection-reading.ts';
 import { type HeldCollection, HeldCollections } from './held-collections.ts';
+import { LoadBudget } from './load-budget.ts';
 import { LoadPace } from './load-pace.ts';
 
 export interface CollectionsOptions extends ReadingPorts {
@@ -29,11 +31,21 @@ export interface CollectionsOptions extends ReadingPorts {
   mayHoldElements(head: Place): boolean;
 }
 
+/** Lower bound of the limits on loads, which keeps them useful with a tiny cache. */
+const loadBytesMin = 2 * 1024 * 1024;
+/** Number of keys that are remembered as too large to prefetch. */
+const abandonedMax = 10_000;
+/** Loading this many bytes costs about as much as loading one more row. */
+const rowCostBytes = 1024;
+
 export class Collections {
   readonly #store: Store;
   readonly #options: CollectionsOptions;
   readonly #held: HeldCollections;
   readonly #pace = new LoadPace();
+  readonly #budget: LoadBudget;
+  /** The sizes at which prefetches were abandoned, by key id. */
+  readonly #abandoned = new LinkedMap<string, number>();
   /** By the id of the key. */
   readonly #readings = new Map<string, CollectionReading>();
 
@@ -41,6 +53,7 @@ export class Collections {
     this.#store = store;
     this.#options = options;
     this.#held = new HeldCollections(options.bytesMax);
+    this.#budget = new LoadBudget(Math.max(options.bytesMax / 2, loadBytesMin));
   }
 
   get bytes(): number {
@@ -54,7 +67,8 @@ export class Collections {
 
   /** How many elements of a key are in memory. */
   countOf({ id }: Place): number {
-    return this.#held.get(id)?.collection.size ?? 0;
+    const collection = this.#held.get(id)?.collection;
+    return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
   }
 
   /** See `Collection`; none if it is not in memory. */
@@ -73,7 +87,19 @@ export class Collections {
 
   /** The collection of a key, if it is in memory; that does not count as a use. */
   glance(head: Place): Collection | undefined {
-    return this.#held.count === 0 ? undefined : this.#valid(head)?.collection;
+    const collection = this.#held.count === 0 ? undefined : this.#valid(head)?.collection;
+    return collection?.summary === undefined ? collection : undefined;
+  }
+
+  /**
+   * The collection of a key if only its summary is cached; this counts as a use. `glance`, `find`
+   * and `isMissing` treat such a key as not cached.
+   */
+  findSummarized(head: Place): Collection | undefined {
+    const held = this.#held.count === 0 ? undefined : this.#valid(head);
+    if (held?.collection.summary === undefined) return undefined;
+    held.wasUsed = true;
+    return held.collection;
   }
 
   /**
@@ -82,7 +108,7 @@ export class Collections {
    */
   find(head: Place, row: Buffer | undefined): Collection | undefined {
     const held = this.#valid(head);
-    if (held !== undefined) {
+    if (held !== undefined && held.collection.summary === undefined) {
       held.wasUsed = true;
       return held.collection;
     }
@@ -111,22 +137,62 @@ export class Collections {
    */
   load(head: Place, row: Buffer | undefined): Later<void> {
     if (this.find(head, row) !== undefined) return undefined;
-    return this.#readings.get(head.id)?.done ?? this.#begin(head, row && own(row));
+    return this.#demand(head, row);
   }
 
   /** Reads the elements that a string has not seen, which no command looks for. */
   loadBelow(head: Place, row: Buffer | undefined): Later<void> {
     if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
-    return this.#readings.get(head.id)?.done ?? this.#begin(head, own(row));
+    return this.#demand(head, row);
+  }
+
+  #demand(head: Place, row: Buffer | undefined): Later<void> {
+    const reading = this.#readings.get(head.id) ?? this.#begin(head, row && own(row));
+    reading.bytesMax = Number.POSITIVE_INFINITY;
+    return reading.done;
+  }
+
+  /** Loads a collection that no command waits for, if it fits into the free part of the budget. */
+  loadAhead(head: Place, row: Buffer | undefined): Later<void> {
+    return this.#prefetch(head, row, this.#options.bytesMax - this.#held.bytes);
+  }
+
+  /** True if the last prefetch of this key exceeded its limit. */
+  isTooLarge({ id }: Place): boolean {
+    return this.#abandoned.has(id);
+  }
+
+  #prefetch(head: Place, row: Buffer | undefined, roomBytes: number): Later<void> {
+    if (this.find(head, row) !== undefined) return undefined;
+    const running = this.#readings.get(head.id);
+    if (running !== undefined) return running.done;
+    const bytesMax = Math.max(roomBytes, loadBytesMin);
+    // Retry only with much more room than last time.
+    if (bytesMax < 1.5 * (this.#abandoned.get(head.id) ?? 0)) return undefined;
+    const reading = this.#begin(head, row && own(row));
+    reading.bytesMax = bytesMax;
+    return reading.done;
   }
 
   /** An element was looked up: its collection may be read for later, and nothing waits for it. */
   loadBehind(head: Place, row: Buffer | undefined): void {
     if (this.isBeingRead(head)) return;
-    const { isRoomy } = this;
+    // Loads in flight may already have claimed the free space.
+    const isRoomy = this.isRoomy && !this.#budget.isContended;
     if (!isRoomy && !this.#pace.admits()) return;
-    const ended = isRoomy ? nothing : () => this.#pace.loaded(this.countOf(head));
-    outcomeOf(() => this.load(head, row), ended, ended);
+    const ended = isRoomy ? nothing : () => this.#pace.loaded(this.#costInRows(head));
+    outcomeOf(() => this.#prefetch(head, row, this.#options.bytesMax), ended, ended);
+  }
+
+  /** The cost of the last load of a key. Large rows count as several. */
+  #costInRows(head: Place): number {
+    const bytes = this.#abandoned.get(head.id) ?? this.#held.get(head.id)?.bytes ?? 0;
+    return Math.max(this.countOf(head), Math.floor(bytes / rowCostBytes));
+  }
+
+  /** See `HeldCollections.shrinkPinned`. */
+  shrinkPinned({ id }: Place): void {
+    this.#held.shrinkPinned(id);
   }
 
   /** None of these makes room for others until the answer is called. */
@@ -149,22 +215,26 @@ export class Collections {
       return;
     }
     if (place.changedIn !== collection && !collection.isNoChange(row, previous)) {
-      collection.take(place.storageKey, headEnd, row);
+      if (collection.summary === undefined) collection.take(place.storageKey, headEnd, row);
+      else collection.isDoubtful = true;
     }
     place.changedIn = undefined;
     collection.latest = place;
     this.#held.weigh(held);
   }
 
-  /** Its place lies in a page of memory with those of many others, which would all stay. */
+  /** Growth is checked against the budget here, because no transaction is half applied. */
   elementCommitted(place: Place): void {
     const collection = this.#held.get(headPlaceOf(place).id)?.collection;
+    // Its place lies in a page of memory with those of many others, which would all stay.
     if (collection?.latest === place) collection.latest = undefined;
+    this.#held.trim();
   }
 
   /** A new row of a key that has elements, or had some. */
   headChanged({ id, db }: Place, row: Buffer | undefined): void {
     this.#readings.get(id)?.headChanged(row);
+    if (row === undefined || collectionIn(row) === 0) this.#abandoned.delete(id);
     const held = this.#held.get(id);
     if (held === undefined) return;
     const { collection } = held;
@@ -209,15 +279,26 @@ export class Collections {
     return held;
   }
 
-  #begin(head: Place, row: Buffer | undefined): Later<void> {
+  #begin(head: Place, row: Buffer | undefined): CollectionReading {
     const { id } = head;
     const collection = collectionUnder(head, row, this.#options.flushed().of(head.db));
-    const reading = new CollectionReading(this.#store, this.#options, head, collection);
+    const reading = new CollectionReading(
+      this.#store,
+      this.#options,
+      head,
+      collection,
+      this.#budget,
+    );
     this.#readings.set(id, reading);
     reading.read(this.#options.pendingElementsOf(head)).then(
       (read) => {
         this.#readings.delete(id);
-        if (read !== undefined) this.#held.keep(id, read);
+        this.#noteAbandoned(id, reading.abandonedAtBytes);
+        if (read !== undefined) {
+          // Readers must still wait for the commit of an element that was added to the summary.
+          read.latest = this.#held.get(id)?.collection.latest;
+          this.#held.keep(id, read);
+        }
         reading.done.settle();
       },
       (error: unknown) => {
@@ -228,7 +309,14 @@ export class Collections {
         reading.done.fail(error);
       },
     );
-    return reading.done;
+    return reading;
+  }
+
+  #noteAbandoned(id: string, bytes: number): void {
+    if (bytes === 0) this.#abandoned.delete(id);
+    else this.#abandoned.set(id, bytes);
+    const { size, oldest } = this.#abandoned;
+    if (size > abandonedMax && oldest !== undefined) this.#abandoned.delete(oldest.key);
   }
 }
 

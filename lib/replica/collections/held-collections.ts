@@ -1,14 +1,17 @@
 /**
- * Which collections are in memory. Those that were not used lately are forgotten when all together
- * take more than their share of it; the newest one always stays, and so do those that a command
- * needs together. One that needs more than the share does not count among the others: it would be
- * read again and again.
+ * The collection cache and its eviction policy (CLOCK). An evicted collection leaves a summary
+ * behind (summary.ts) unless it is cheap to reload. Summaries have their own queue, because a few
+ * large loads would otherwise flush them all.
+ *
+ * The budget may be exceeded by the collections that a command has pinned, by the one that was just
+ * added, and by a single oversized collection, which would otherwise be reloaded for every command.
  */
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { Place } from '../../records/place.ts';
 import type { Collection } from './collection.ts';
 
 export interface HeldCollection {
+  readonly id: string;
   collection: Collection;
   bytes: number;
   wasUsed: boolean;
@@ -16,21 +19,35 @@ export interface HeldCollection {
 
 /** What a collection takes beside its elements, roughly. */
 const collectionBytes = 1200;
+/** Smaller collections are evicted without a summary. */
+const summarizedBytesMin = 8 * 1024;
+/** Summaries are evicted only while they take more than this share of the budget. */
+const summariesShare = 1 / 4;
+/**
+ * A round may only clear reference bits, and a second one right after it cannot tell hot entries
+ * from cold ones. It is postponed unless the budget is exceeded by this share.
+ */
+const secondRoundSlack = 1 / 32;
 
 export class HeldCollections {
   readonly #bytesMax: number;
+  /** A collection is oversized if it does not fit beside the summaries. */
+  readonly #regularBytesMax: number;
   /** By the id of the key. */
   readonly #held = new Map<string, HeldCollection>();
   /** Those that may have to make room for others, oldest first. */
   readonly #spare = new LinkedMap<string, HeldCollection>();
+  /** The same for summaries. */
+  readonly #summaries = new LinkedMap<string, HeldCollection>();
   /** How many commands wait for a key and others to be in memory together, by its id. */
   readonly #needed = new Map<string, number>();
   #bytes = 0;
-  /** The largest one of those that need more than the share of all. */
+  /** The largest oversized collection. It does not count against the budget. */
   #oversized: HeldCollection | undefined;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
+    this.#regularBytesMax = bytesMax * (1 - summariesShare);
   }
 
   get bytes(): number {
@@ -48,11 +65,11 @@ export class HeldCollections {
   /** Takes the place of the one that the key had; may forget those of other keys. */
   keep(id: string, collection: Collection): void {
     this.drop(id);
-    const held: HeldCollection = { collection, bytes: 0, wasUsed: true };
+    const held: HeldCollection = { id, collection, bytes: 0, wasUsed: true };
     this.#held.set(id, held);
     this.weigh(held);
-    this.#makeRoom();
-    if (!this.#needed.has(id)) this.#spare.set(id, held);
+    this.#makeRoom(true);
+    this.#enqueue(id, held);
   }
 
   /** Call it when its elements have changed. */
@@ -60,27 +77,34 @@ export class HeldCollections {
     const bytes = held.collection.bytes + collectionBytes;
     this.#bytes += bytes - held.bytes;
     held.bytes = bytes;
-    const least = Math.max(this.#bytesMax, this.#oversized?.bytes ?? 0);
+    // Deleting a key turns its summary into an empty collection, which can grow again.
+    const wasSummary = this.#summaries.size > 0 && this.#summaries.has(held.id);
+    if (wasSummary && held.collection.summary === undefined) this.#enqueue(held.id, held);
+    const least = Math.max(this.#regularBytesMax, this.#oversized?.bytes ?? 0);
     if (bytes > least) this.#oversized = held;
-    else if (held === this.#oversized && bytes <= this.#bytesMax) this.#oversized = undefined;
+    else if (held === this.#oversized && bytes <= this.#regularBytesMax) this.#findOversized();
   }
 
   drop(id: string): void {
     const held = this.#held.get(id);
     if (held === undefined) return;
     this.#held.delete(id);
-    this.#spare.delete(id);
+    this.#dequeue(id);
     this.#bytes -= held.bytes;
-    if (held !== this.#oversized) return;
+    if (held === this.#oversized) this.#findOversized();
+  }
+
+  #findOversized(): void {
     this.#oversized = undefined;
     for (const other of this.#held.values()) {
-      if (other.bytes > (this.#oversized?.bytes ?? this.#bytesMax)) this.#oversized = other;
+      if (other.bytes > (this.#oversized?.bytes ?? this.#regularBytesMax)) this.#oversized = other;
     }
   }
 
   clear(): void {
     this.#held.clear();
     this.#spare.clear();
+    this.#summaries.clear();
     this.#bytes = 0;
     this.#oversized = undefined;
   }
@@ -89,7 +113,7 @@ export class HeldCollections {
   need(heads: readonly Place[]): () => void {
     for (const { id } of heads) {
       this.#needed.set(id, (this.#needed.get(id) ?? 0) + 1);
-      this.#spare.delete(id);
+      this.#dequeue(id);
     }
     return () => {
       for (const { id } of heads) {
@@ -98,23 +122,79 @@ export class HeldCollections {
         else {
           this.#needed.delete(id);
           const held = this.#held.get(id);
-          if (held !== undefined) this.#spare.set(id, held);
+          if (held !== undefined) this.#enqueue(id, held);
         }
       }
     };
   }
 
-  /** What was used since the last time stays once more. */
-  #makeRoom(): void {
-    for (let left = this.#spare.size; left > 0; left -= 1) {
+  /** Evicts until the cache is within its budget again. Call it after collections have grown. */
+  trim(): void {
+    this.#makeRoom(false);
+  }
+
+  /** If the cache is over budget, summarizes a collection that only the caller has pinned. */
+  shrinkPinned(id: string): void {
+    const held = this.#held.get(id);
+    if (held !== undefined && this.#isFull() && this.#needed.get(id) === 1) this.#summarize(held);
+  }
+
+  #isFull(slack = 0): boolean {
+    return this.#bytes - (this.#oversized?.bytes ?? 0) > this.#bytesMax * (1 + slack);
+  }
+
+  /** `agesOversized`: evicting that one frees none of the budget, so it is visited at most once. */
+  #makeRoom(agesOversized: boolean): void {
+    if (!this.#isFull()) return;
+    let skipped = agesOversized ? undefined : this.#oversized;
+    const entries = this.#spare.size + this.#summaries.size;
+    for (let step = 0; step < 2 * entries; step += 1) {
+      if (!this.#isFull(step < entries ? 0 : secondRoundSlack)) return;
+      const hasManySummaries =
+        this.#summaries.size * collectionBytes > this.#bytesMax * summariesShare;
+      const summary = hasManySummaries ? this.#summaries.oldest : undefined;
+      if (summary !== undefined && this.#visit(summary.key, summary.value)) continue;
       const { oldest } = this.#spare;
-      const shared = this.#bytes - (this.#oversized?.bytes ?? 0);
-      if (shared <= this.#bytesMax || oldest === undefined) return;
+      const isExhausted = this.#spare.size === (oldest && oldest.value === skipped ? 1 : 0);
+      if (isExhausted && !hasManySummaries) return;
+      if (oldest === undefined) continue;
       const { key: id, value: held } = oldest;
-      if (held.wasUsed) {
-        held.wasUsed = false;
-        this.#spare.set(id, held);
-      } else this.drop(id);
+      if (held === skipped) this.#enqueue(id, held);
+      else this.#visit(id, held);
+      if (held === this.#oversized) skipped = held;
     }
+  }
+
+  /** Gives a used entry a second chance, or else evicts it and returns true. */
+  #visit(id: string, held: HeldCollection): boolean {
+    const { wasUsed } = held;
+    held.wasUsed = false;
+    if (wasUsed || this.#summarize(held)) this.#enqueue(id, held);
+    else this.drop(id);
+    return !wasUsed;
+  }
+
+  #summarize(held: HeldCollection): boolean {
+    const { collection, bytes } = held;
+    if (collection.summary !== undefined || bytes < summarizedBytesMin) return false;
+    const summarized = collection.summarized();
+    if (summarized === undefined || summarized.bytes > collectionBytes) return false;
+    held.collection = summarized;
+    held.wasUsed = true;
+    this.weigh(held);
+    return true;
+  }
+
+  /** Moves an entry to the end of its eviction queue, unless it is pinned. */
+  #enqueue(id: string, held: HeldCollection): void {
+    if (this.#needed.has(id)) return;
+    const isSummary = held.collection.summary !== undefined;
+    (isSummary ? this.#spare : this.#summaries).delete(id);
+    (isSummary ? this.#summaries : this.#spare).set(id, held);
+  }
+
+  #dequeue(id: string): void {
+    this.#spare.delete(id);
+    this.#summaries.delete(id);
   }
 }

@@ -27,6 +27,10 @@ export class OpenedFills {
     this.#newElements = newElements;
   }
 
+  get bytes(): number {
+    return this.#opened.reduce((sum, { elements }) => sum + elements.bytes, 0);
+  }
+
   /** Takes over a crate, in short steps. */
   *open(fill: Dot, crate: Buffer): Generator<void> {
     const { elements } = this.#find(fill) ?? this.#begin(fill, kindOf(crate));

@@ -1,7 +1,8 @@
 /**
  * Reads large collections before a client asks for them, because that takes seconds: after a start,
  * and at other owners of a key while its first owner uses it. One at a time, and only as long as
- * most of the memory for collections is free.
+ * most of the memory for collections is free. A collection that outgrows the free part is
+ * abandoned.
  */
 import { type Later, nothing } from '../../base/later.ts';
 import { lastingPlace, type Place } from '../../records/place.ts';
@@ -11,6 +12,8 @@ import { largeMin } from './found-keys.ts';
 
 /** Keys that may wait to be read ahead; others are read when they are needed. */
 const waitingMax = 100;
+/** The queue is discarded after this many keys did not fit: each wastes a full budget of reads. */
+const missesMax = 3;
 
 export class ReadAhead {
   /** Called with the key of each collection that has been read; the next one waits for it. */
@@ -40,10 +43,13 @@ export class ReadAhead {
 
   async #readAll(): Promise<void> {
     this.#isReading = true;
+    let misses = 0;
     try {
       for (const [id, head] of this.#waiting) {
         if (this.#collections.isRoomy) await this.#read(head);
         this.#waiting.delete(id);
+        if (this.#collections.isTooLarge(head)) misses += 1;
+        if (misses === missesMax) break;
       }
     } finally {
       this.#waiting.clear();
@@ -54,7 +60,7 @@ export class ReadAhead {
   async #read(head: Place): Promise<void> {
     const begun = await this.#rows.together([head], (find) => {
       const row = find(head);
-      return { done: row && this.#collections.load(head, nonEmpty(row)) };
+      return { done: row && this.#collections.loadAhead(head, nonEmpty(row)) };
     });
     await begun.done;
     await this.onRead(head);
