@@ -5,18 +5,20 @@
  */
 import { createRequire } from 'node:module';
 import zlib from 'node:zlib';
+import { takeArguments } from './launch/arguments.ts';
 import { answerSignals, awaitSignals } from './launch/signals.ts';
 import type * as Program from './program.ts';
 
 awaitSignals();
 try {
+  const args = takeArguments();
   // The newest of what the program takes from Node.js.
   if (zlib.crc32 === undefined) {
     throw new Error(`it needs Node.js 20.15, 22.2 or newer, and this is ${process.version}`);
   }
   // scripts/bundle.sh makes this file, and says why.
   const { run }: typeof Program = createRequire(import.meta.url)('./commonjs/program.cjs');
-  run(answerSignals);
+  run(args, answerSignals);
 } catch (error) {
   // Too few open files, or a package that is missing.
   process.stderr.write(`redynamo: the program cannot be loaded: ${(error as Error).message}\n`);

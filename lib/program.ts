@@ -12,7 +12,6 @@ import { Config, ConfigError } from './config/config.ts';
 import { directives } from './config/directives.ts';
 import {
   belongsInBackground,
-  commandLine,
   report,
   serveInBackground,
   writePidFile,
@@ -86,10 +85,13 @@ function readConfig(args: readonly string[]): Config {
   return config;
 }
 
-async function serve(answerSignals: (answers: Answers) => void): Promise<void> {
-  const config = readConfig(commandLine());
+async function serve(
+  args: readonly string[],
+  answerSignals: (answers: Answers) => void,
+): Promise<void> {
+  const config = readConfig(args);
   if (belongsInBackground(config)) {
-    serveInBackground(complain);
+    serveInBackground(args, complain);
     return;
   }
   const log = openLog(config, '/dev/stdout');
@@ -146,10 +148,10 @@ function complain(text: string): void {
   process.stderr.write(`redynamo: ${text}\n`);
 }
 
-export function run(answerSignals: (answers: Answers) => void): void {
+export function run(args: readonly string[], answerSignals: (answers: Answers) => void): void {
   // It may be on a full disk too, or closed.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);
-  serve(answerSignals).catch(fail);
+  serve(args, answerSignals).catch(fail);
 }

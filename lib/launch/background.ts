@@ -2,12 +2,13 @@
  * `daemonize yes`: another process serves, without a terminal, and this one ends as soon as clients
  * are served, or with the reason why they are not. So the next line of a script finds a server.
  */
-import { spawn } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { bytesOf, textOf } from '../base/byte-text.ts';
+
+import { rmSync, writeFileSync } from 'node:fs';
+import { bytesOf } from '../base/byte-text.ts';
 import type { Config } from '../config/config.ts';
 import { fileOf } from '../config/data-directory.ts';
 import type { Log } from '../runtime/ports.ts';
+import { spawnWithArguments } from './arguments.ts';
 
 type News = { readonly fault?: string };
 
@@ -15,28 +16,16 @@ type News = { readonly fault?: string };
 const marker = 'REDYNAMO_IN_BACKGROUND';
 const isInBackground = process.env[marker] !== undefined;
 
-/**
- * What the operator has written behind the program's name. Node reads it as UTF-8; the bytes of a
- * password in Latin-1 only the system knows, and of the first process.
- */
-export function commandLine(): readonly string[] {
-  const words = process.argv.slice(2);
-  if (!words.some((word) => word.includes('\ufffd'))) return words;
-  const pid = isInBackground ? process.ppid : process.pid;
-  const line = readFileSync(`/proc/${pid}/cmdline`, 'latin1').split('\0').slice(0, -1);
-  return line.slice(-words.length).map((word) => textOf(Buffer.from(word, 'latin1')));
-}
-
 /** Whether the process that serves is still to be started. */
 export function belongsInBackground(config: Config): boolean {
   return config.flag('daemonize') && !isInBackground;
 }
 
-export function serveInBackground(complain: (text: string) => void): void {
-  const child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
+export function serveInBackground(args: readonly string[], complain: (text: string) => void): void {
+  const child = spawnWithArguments([...process.execArgv, ...process.argv.slice(1, 2)], args, {
     detached: true,
-    env: { ...process.env, [marker]: 'yes' },
-    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    env: { [marker]: 'yes' },
+    outputs: ['ignore', 'ignore', 'ipc'],
   });
   child.on('message', ({ fault }: News) => {
     if (fault === undefined) process.exit(0);

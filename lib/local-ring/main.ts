@@ -8,6 +8,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ConfigError } from '../config/config.ts';
+import { takeArguments } from '../launch/arguments.ts';
 import { answerSignals, awaitSignals } from '../launch/signals.ts';
 import { readableLine } from './log-line.ts';
 import { NodeProcess } from './node-process.ts';
@@ -101,7 +102,7 @@ function nodesIn(dir: string): string[] {
 }
 
 async function run(): Promise<void> {
-  const plan = planCluster(process.argv.slice(2));
+  const plan = planCluster(takeArguments());
   if (plan === undefined) {
     process.stdout.write(usage);
     return;

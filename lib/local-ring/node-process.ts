@@ -1,5 +1,6 @@
 /** One node of the local ring: a child process, its log line by line, and its end. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
+import { spawnWithArguments } from '../launch/arguments.ts';
 import { LineSplitter } from './log-line.ts';
 import type { NodePlan } from './plan.ts';
 
@@ -21,14 +22,12 @@ export class NodeProcess {
   /** `entry` is the built main.js. */
   constructor(plan: NodePlan, entry: string, events: NodeProcessEvents) {
     this.plan = plan;
-    const child = spawn(process.execPath, [entry, ...plan.args], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
+    const child = spawnWithArguments([entry], plan.args, { outputs: ['pipe', 'pipe'] });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) {
       const lines = new LineSplitter((line) => events.onLine(this, line));
-      stream.setEncoding('utf8').on('data', (chunk: string) => lines.take(chunk));
-      stream.on('end', () => lines.finish());
+      stream?.setEncoding('utf8').on('data', (chunk: string) => lines.take(chunk));
+      stream?.on('end', () => lines.finish());
     }
     const end = (how: number | string): void => {
       if (this.#ended) return;
