@@ -3,6 +3,7 @@
  * as Windows writes it, or in any code page; with the line ends of any system. A line is split into
  * words as Redis does it, and the words are bytes.
  */
+import { trimAscii } from '../base/ascii.ts';
 import { textOf } from '../base/byte-text.ts';
 import { splitInline } from '../protocol/inline.ts';
 
@@ -13,13 +14,10 @@ export interface ConfLine {
   readonly words: readonly string[] | undefined;
 }
 
-/** Not `trim`: the last byte of an "à" is a blank to it. */
-const blankEnds = /^[\t-\r ]+|[\t-\r ]+$/g;
-
 /** The lines that say something. */
 export function confLines(file: Buffer): readonly ConfLine[] {
   return rawLines(file).flatMap((line, index) => {
-    const trimmed = line.replace(blankEnds, '');
+    const trimmed = trimAscii(line);
     if (trimmed === '' || trimmed.startsWith('#')) return [];
     const words = splitInline(Buffer.from(trimmed, 'latin1'))?.map(textOf);
     return [{ number: index + 1, words }];
@@ -36,7 +34,7 @@ export function rawLines(file: Buffer): readonly string[] {
 const marks = { utf8: [0xef, 0xbb, 0xbf], utf16le: [0xff, 0xfe], utf16be: [0xfe, 0xff] } as const;
 
 /** Without its mark, and UTF-16 as UTF-8. The first character of a redis.conf is ASCII. */
-function inBytes(file: Buffer): Buffer {
+export function inBytes(file: Buffer): Buffer {
   const startsWith = (bytes: readonly number[]) => bytes.every((byte, at) => file[at] === byte);
   if (startsWith(marks.utf8)) return file.subarray(marks.utf8.length);
   const isLittleEndian = startsWith(marks.utf16le) || (file[0] !== 0 && file[1] === 0);

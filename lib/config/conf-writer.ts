@@ -1,23 +1,11 @@
 /** CONFIG REWRITE: the file, with its includes, then says what is in force. */
-import {
-  chmodSync,
-  chownSync,
-  closeSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { dirname } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { bytesOf } from '../base/byte-text.ts';
 import { RedisError } from '../base/errors.ts';
 import { ConfReader } from './conf-reader.ts';
 import { allDirectives, Config } from './config.ts';
 import type { Directive } from './directives.ts';
+import { replaceFile } from './replace-file.ts';
 import { rewritten } from './rewriting.ts';
 
 /** Throws a RedisError. Whatever happens, the file is the old one or the new one. */
@@ -32,26 +20,15 @@ export function rewriteConfFile(config: Config, defaultUser: string): void {
 }
 
 function rewrite(config: Config, defaultUser: string): void {
-  const path = realpathSync(config.file);
-  const temporary = `${path}.rewrite`;
-  const { mode, uid, gid } = statSync(path);
-  try {
-    writeFileSync(temporary, '', { mode: 0o600 });
-    chownSync(temporary, uid, gid);
-    chmodSync(temporary, mode);
-    const first = rewritten(readFileSync(path), config, changedSince(path, config));
-    writeFileSync(temporary, first);
+  const path = config.file;
+  replaceFile(path, (temporary) => {
+    const first = rewritten(readFileSync(bytesOf(path)), config, changedSince(path, config));
+    writeFileSync(bytesOf(temporary), first);
     // An include behind a line may say otherwise, and the last word counts.
     overruleUsers(saidIn(temporary), config, defaultUser);
     const overruled = changedSince(temporary, config);
-    writeFileSync(temporary, rewritten(first, config, overruled, true));
-    sync(temporary);
-    renameSync(temporary, path);
-    sync(dirname(path));
-  } catch (error) {
-    rmSync(temporary, { force: true });
-    throw error;
-  }
+    writeFileSync(bytesOf(temporary), rewritten(first, config, overruled, true));
+  });
 }
 
 /**
@@ -59,7 +36,11 @@ function rewrite(config: Config, defaultUser: string): void {
  * the default user no longer is.
  */
 function overruleUsers(said: Config, config: Config, defaultUser: string): void {
-  const names = (from: Config) => from.text('user').replaceAll(/ .*/g, '').split('\n');
+  const names = (from: Config) =>
+    from
+      .text('user')
+      .replaceAll(/ [^\n]*/g, '')
+      .split('\n');
   const kept = new Set(['', ...names(config)]);
   for (const name of names(said)) {
     const line = name === 'default' ? defaultUser : `${name} off`;
@@ -83,11 +64,4 @@ function changedSince(path: string, config: Config): readonly Directive[] {
     ({ name, startOnly, lines }) =>
       (lines || !startOnly) && said.text(name) !== config.configured(name),
   );
-}
-
-/** What the file or directory holds is on the disk. */
-export function sync(path: string): void {
-  const file = openSync(bytesOf(path), 'r');
-  fsyncSync(file);
-  closeSync(file);
 }

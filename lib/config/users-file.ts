@@ -1,12 +1,12 @@
 /** The file that `aclfile` names, for all users of this node. */
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { bytesOf } from '../base/byte-text.ts';
 import { RedisError } from '../base/errors.ts';
 import type { UsersFile } from '../commands/users.ts';
-import { sync } from './conf-writer.ts';
+import { inBytes } from './conf-text.ts';
 import { type Config, ConfigError } from './config.ts';
 import { fileOf } from './data-directory.ts';
+import { replaceFile } from './replace-file.ts';
 
 /** Undefined: the configuration has the users. Throws a ConfigError if both have. */
 export function usersFile(config: Config): UsersFile | undefined {
@@ -19,23 +19,14 @@ export function usersFile(config: Config): UsersFile | undefined {
   return {
     path: name,
     read: () =>
-      orRedisError(`Error loading ACLs, opening file '${name}'`, () => readFileSync(bytesOf(path))),
-    write: (bytes) => orRedisError('Error saving ACLs', () => replace(path, bytes)),
+      orRedisError(`Error loading ACLs, opening file '${name}'`, () =>
+        inBytes(readFileSync(bytesOf(path))),
+      ),
+    write: (bytes) =>
+      orRedisError('Error saving ACLs', () =>
+        replaceFile(path, (temporary) => writeFileSync(bytesOf(temporary), bytes)),
+      ),
   };
-}
-
-function replace(path: string, bytes: Buffer): void {
-  const temporary = `${path}.rewrite`;
-  const { mode = 0o600 } = statSync(bytesOf(path), { throwIfNoEntry: false }) ?? {};
-  try {
-    writeFileSync(bytesOf(temporary), bytes, { mode });
-    sync(temporary);
-    renameSync(bytesOf(temporary), bytesOf(path));
-    sync(dirname(path));
-  } catch (error) {
-    rmSync(bytesOf(temporary), { force: true });
-    throw error;
-  }
 }
 
 function orRedisError<T>(what: string, run: () => T): T {

@@ -1,6 +1,14 @@
 /** The examples in `conf/`, as far as they run without Docker and systemd. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { freePorts } from '../support/ports.ts';
@@ -76,6 +84,35 @@ describe('the examples of conf/', () => {
     expect(run(plain, '--port', '7')).to.equal(`redynamo|${dir}|${plain} --port 7`);
     expect(run('redis-server', here)).to.equal(`redis-server|${dir}/data|${here}`);
     expect(run('sh', '-c', 'redis-server --port 7')).to.equal(`redis-server|${dir}|--port 7`);
+  });
+
+  it('redynamo.service lets the server write its configuration, socket and pidfile', () => {
+    const unit = example('redynamo.service');
+    const [, directory] = /install -o redynamo .* conf\/redynamo.conf (.*)\/$/m.exec(unit) ?? [];
+    expect(unit).to.include(`\nReadWritePaths=-${directory}\n`);
+    expect(unit).to.include('\nRuntimeDirectory=redynamo\n');
+  });
+
+  it('keeps links and modes of rewritten files under the umask of redynamo.service', async () => {
+    const [links, files] = [temporaryDirectory(), temporaryDirectory()];
+    const expected = { conf: 'aclfile', acl: 'user default' };
+    for (const name of Object.keys(expected)) {
+      writeFileSync(join(files, name), '');
+      chmodSync(join(files, name), 0o640);
+      symlinkSync(join(files, name), join(links, name));
+    }
+    const port = await freePorts(1);
+    const args = [join(links, 'conf'), '--aclfile', join(links, 'acl'), '--port', String(port)];
+    const umask = ['sh', '-c', 'umask 077 && exec "$@"', 'sh'];
+    await spawn([...args, '--bind', '127.0.0.1', '--dir', temporaryDirectory()], umask).said(ready);
+    const client = await RawClient.connect(port);
+    await client.command('CONFIG', 'REWRITE');
+    await client.command('ACL', 'SAVE');
+    await client.close();
+    for (const [name, text] of Object.entries(expected)) {
+      expect(readFileSync(join(files, name), 'utf8')).to.include(text);
+      expect(statSync(join(files, name)).mode & 0o777).to.equal(0o640);
+    }
   });
 
   it('redynamo.service hears when clients are served, and when they no longer are', async () => {
