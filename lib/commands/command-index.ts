@@ -216,7 +216,7 @@ class NameTable {
     this.entries = entries;
     this.#buckets = Array.from({ length: entries.length * 4 + 1 }, () => []);
     for (const entry of entries) {
-      this.#buckets[this.#bucketOf(Buffer.from(entry.name))]?.push(entry);
+      this.#buckets[this.#bucketOf(Buffer.from(entry.name, 'latin1'))]?.push(entry);
     }
   }
 
@@ -237,7 +237,7 @@ class NameTable {
 }
 
 /** Longer names are not looked at: hashing them would be work for nothing. */
-const nameBytesMax = 64;
+const nameBytesMax = 1024;
 
 export class CommandIndex {
   readonly #table: NameTable;

@@ -94,6 +94,9 @@ function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): stri
   if (user?.limits === undefined) return undefined;
   if (!batch.commands.some((args) => ownNames.find(args)?.isScript)) return undefined;
   ports.members.requireAll('users', 'a script of a user with limits');
+  if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
+    ports.members.requireAll('database-acls', 'a script of a user with a db= rule');
+  }
   return user.permissions;
 }
 

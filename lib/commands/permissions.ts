@@ -1,4 +1,6 @@
 /** Whether the user of a connection may run a request, and what Redis answers if not. */
+
+import { RedisError } from '../base/errors.ts';
 import {
   type ChannelUse,
   type Denial,
@@ -8,32 +10,63 @@ import {
 } from '../users/decision.ts';
 import type { Rights } from '../users/rights.ts';
 import { isWord } from './arguments.ts';
+import type { Call } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
+import { databasesOf, nextDatabase } from './database-access.ts';
 import { accessTo } from './key-access.ts';
-import type { Session } from './session.ts';
+import type { QueuedCommand, Session } from './session.ts';
 
 /** Undefined: it may, which is decided at once for a user that may do everything. */
 export function denialFor(
-  { user }: Pick<Session, 'user'>,
+  session: Pick<Session, 'user' | 'db' | 'queue'>,
   entry: CommandEntry,
   args: readonly Buffer[],
 ): Denial | undefined {
-  return user?.limits === undefined ? undefined : denialUnder(user.limits, entry, args);
+  const limits = session.user?.limits;
+  return limits === undefined ? undefined : denialUnder(limits, entry, args, session);
+}
+
+/** Checks the commands of a transaction, each against the database in which it will run. */
+export function denialsInExec(
+  call: Call,
+  queue: readonly QueuedCommand[],
+): readonly (Denial | undefined)[] {
+  const { session } = call;
+  const { db } = session;
+  const denials = queue.map(({ entry, args }) => {
+    const denial = denialFor(session, entry, args);
+    if (denial !== undefined || entry.fullName !== 'select') return denial;
+    try {
+      // SELECT is synchronous and changes only `session.db`, which is restored below.
+      void entry.row.handler?.(call, args);
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+    }
+    return undefined;
+  });
+  session.db = db;
+  return denials;
 }
 
 export function denialUnder(
   limits: Rights,
   entry: CommandEntry,
   args: readonly Buffer[],
+  session: Pick<Session, 'db' | 'queue'>,
 ): Denial | undefined {
-  return denialOf(limits, wishOf(entry, args));
+  return denialOf(limits, wishOf(entry, args, session));
 }
 
-function wishOf(entry: CommandEntry, args: readonly Buffer[]): Wish {
+function wishOf(
+  entry: CommandEntry,
+  args: readonly Buffer[],
+  session: Pick<Session, 'db' | 'queue'>,
+): Wish {
   const { fullName, withoutAuth } = entry;
   return {
     command: withoutAuth ? undefined : fullName,
     firstArgument: args[1],
+    databases: () => databasesOf(entry, args, nextDatabase(session)),
     keys: () => entry.keysOf(args).map((key, at) => keyUse(key, accessTo(entry, at, args))),
     channels: () => channelsOf(fullName, args),
     readsAnyKey: () => fullName.startsWith('sort') && patternOfSort(args) !== undefined,
@@ -70,6 +103,7 @@ function patternOfSort(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
 /** The answer to a client. */
 export function refusalText(denial: Denial, entry: CommandEntry, args: readonly Buffer[]): string {
   if (denial.reason === 'any-key') return sortRefusal(args);
+  if (denial.reason === 'database') return 'NOPERM No permissions to access database';
   if (denial.reason === 'command') {
     return `NOPERM this user has no permissions to run the '${entry.fullName}' command`;
   }
@@ -86,6 +120,7 @@ function sortRefusal(args: readonly Buffer[]): string {
 const sinceQueued = {
   'any-key': 'no permission to touch the specified keys',
   command: 'no permission to execute the command or subcommand',
+  database: 'no permission to access the database',
   key: 'no permission to touch the specified keys',
   channel: 'no permission to access one of the channels used as arguments',
 } as const;
@@ -100,6 +135,7 @@ export function refusalInExec({ reason }: Denial): string {
 
 const inScripts = {
   command: "can't run this command or subcommand",
+  database: "can't access the database",
   key: "can't access at least one of the keys mentioned in the command arguments",
   channel: "can't publish to the channel mentioned in the command",
 } as const;

@@ -7,10 +7,11 @@
 import { bytesOf, textOf } from '../base/byte-text.ts';
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
-import type { Hashes } from '../runtime/ports.ts';
+import type { Hashes, Log, System } from '../runtime/ports.ts';
 import type { Catalogue } from '../users/catalogue.ts';
 import { DenialLog } from '../users/denial-log.ts';
 import { describe } from '../users/description.ts';
+import { newBypasses } from '../users/dyn-equivalents.ts';
 import {
   applyRules,
   isUnlimited,
@@ -19,6 +20,7 @@ import {
   type Rights,
   type RuleTerms,
 } from '../users/rights.ts';
+import type { Selector } from '../users/selector.ts';
 import { readUsers } from '../users/user-lines.ts';
 import type { Settings } from './ports.ts';
 import type { Session } from './session.ts';
@@ -58,8 +60,13 @@ export class User {
 
   /** Its name and rights without its passwords, for another node that runs its scripts. */
   get permissions(): string {
-    const known = { ...this.#rights, passwords: [], nopass: false };
-    this.#permissions ??= `${this.name} ${describe(known, this.#catalogue)}`;
+    if (this.#permissions !== undefined) return this.#permissions;
+    // Older members reject the names of newer commands.
+    const portable = (selector: Selector): Selector => ({ ...selector, newerRules: new Map() });
+    const [own, ...others] = this.#rights.selectors;
+    const selectors = [portable(own), ...others.map(portable)] as const;
+    const known = { ...this.#rights, passwords: [], nopass: false, selectors };
+    this.#permissions = `${this.name} ${describe(known, this.#catalogue)}`;
     return this.#permissions;
   }
 
@@ -102,15 +109,22 @@ export class Users {
   readonly #byName = new Map<string, User>();
   readonly #settings: Settings;
   readonly #hashes: Hashes;
+  readonly #serverLog: Log;
   /** The last one, for the next script. */
   #visitor: { readonly permissions: string; readonly user: User } | undefined;
   /** The default user needs no password any more. */
   onOpen: () => void = nothing;
 
   /** Throws a RedisError if the file or the lines of the configuration are wrong. */
-  constructor(settings: Settings, hashes: Hashes, catalogue: Catalogue, file?: UsersFile) {
+  constructor(
+    settings: Settings,
+    { hashes, log }: Pick<System, 'hashes' | 'log'>,
+    catalogue: Catalogue,
+    file?: UsersFile,
+  ) {
     this.#settings = settings;
     this.#hashes = hashes;
+    this.#serverLog = log;
     this.catalogue = catalogue;
     this.file = file;
     this.default = this.set(defaultName, this.#plainDefault());
@@ -148,7 +162,8 @@ export class Users {
 
   #add(line: string): void {
     const [name = '', ...words] = bytesOf(line).toString('latin1').split(' ');
-    this.set(name, this.#ruled(newRights(this.#terms), joinSelectors(words).rules));
+    const { rules } = joinSelectors(words);
+    this.set(name, this.#ruled(newRights(this.#terms), rules), rules);
   }
 
   /** What was not there from the start, as `user` lines of a configuration. */
@@ -166,7 +181,8 @@ export class Users {
 
   /** Takes over what the file says, or throws a RedisError; answers the users that are gone. */
   load(file: UsersFile): readonly User[] {
-    const { users, faults } = readUsers(file.read().toString('latin1'), file.path, this.#terms);
+    const path = bytesOf(file.path).toString('latin1');
+    const { users, faults } = readUsers(file.read().toString('latin1'), path, this.#terms);
     if (faults.length > 0) {
       throw new RedisError(
         `ERR ${latin1(faults.join(' '))} WARNING: ACL errors detected, no change to the ` +
@@ -180,7 +196,7 @@ export class Users {
       const rights = this.#ruled(newRights(this.#terms), [...everything, 'nopass']);
       this.set(defaultName, rights);
     }
-    for (const [name, rights] of users) this.set(name, rights);
+    for (const [name, { rights, rules }] of users) this.set(name, rights, rules);
     return gone;
   }
 
@@ -204,12 +220,26 @@ export class Users {
     return applyRules(this.find(name)?.rights ?? newRights(terms), rules, terms, onError);
   }
 
-  set(name: string, rights: Rights): User {
+  /** `rules` are the ones that produced `rights`, as the operator wrote them. */
+  set(name: string, rights: Rights, rules: readonly string[] = []): User {
+    this.#warnOfBypasses(name, rights, rules);
     const user = this.find(name) ?? new User(name, rights, this.catalogue);
     user.rights = rights;
     this.#byName.set(name, user);
     if (user === this.default && user.isOpen) this.onOpen();
     return user;
+  }
+
+  #warnOfBypasses(name: string, rights: Rights, rules: readonly string[]): void {
+    const bypasses = newBypasses(this.find(name)?.rights, rights, rules);
+    if (bypasses.length === 0) return;
+    const allowed = [...new Set(bypasses.map((bypass) => bypass.allowed))];
+    this.#serverLog.warning('ACL rules deny a command but allow its DYN.* equivalent', {
+      user: latin1(name).toString(),
+      denied: [...new Set(bypasses.map((bypass) => bypass.denied))],
+      allowed,
+      hint: `to deny both, add ${allowed.map((command) => `-${command}`).join(' ')}`,
+    });
   }
 
   remove(name: string): User | undefined {
@@ -241,5 +271,25 @@ export class Users {
   welcome(session: Session): void {
     session.user = this.default;
     session.authenticated = this.default.isOpen;
+  }
+
+  /**
+   * Logs a new connection in as the first enabled user that its verified TLS certificate names.
+   * Without a match the connection remains the default user, and ACL LOG records the attempt.
+   */
+  authenticateByCertificate(session: Session, identities: readonly string[]): void {
+    const names = identities.map((identity) => Buffer.from(identity).toString('latin1'));
+    const user = names.map((name) => this.find(name)).find((found) => found?.rights.isOn);
+    if (user !== undefined) {
+      session.user = user;
+      session.authenticated = true;
+    } else if (names[0] !== undefined) {
+      const client = `id=${session.id} addr=${session.address} laddr=${session.localAddress}`;
+      this.log.note(
+        { reason: 'tls-cert', context: 'toplevel', object: '', user: names[0], client },
+        session.createdAtMs,
+        this.#settings.number('acllog-max-len'),
+      );
+    }
   }
 }

@@ -36,7 +36,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
 
 /** `--port`, `--port=7000`, or a whole line in one argument, as compose files have it. */
 function directiveIn(arg: string): [string, string[]] | undefined {
-  const [, name = '', sign, value = ''] = /^--([\w-]+)(?:(=|\s)\s*(.*))?$/s.exec(arg) ?? [];
+  const [, name = '', sign, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
   const isKnown = name.toLowerCase() === 'include' || directiveOf(name) !== undefined;
   if (!isKnown) return undefined;
   if (sign === '=') return [name, value === '' ? [] : [value]];

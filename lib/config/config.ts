@@ -5,6 +5,7 @@
  * `client-output-buffer-limit`, `save`) each replaces those with the same first word. Values are
  * text that may hold any bytes (`base/byte-text.ts`).
  */
+import { splitAscii } from '../base/ascii.ts';
 import { RedisError } from '../base/errors.ts';
 import { type Directive, directives } from './directives.ts';
 import {
@@ -120,11 +121,12 @@ export class Config {
     const row = directiveOf(name);
     if (row === undefined) throw new ConfigError(`unknown directive '${name}'`);
     // A shell hands `--quorum "2 1 1"` over as one word.
-    const value = row.parse(args) ?? row.parse(args.flatMap((text) => text.split(/\s+/)));
+    const value = row.parse(args) ?? row.parse(args.flatMap((text) => text && splitAscii(text)));
     if (value === undefined) {
       const reason = expected(row, args);
       // Lines may hold passwords.
-      const got = row.lines ? '' : `, got '${args.join(' ')}'`;
+      const isSecret = row.lines || /(pass|auth|secret)$/.test(row.name);
+      const got = isSecret ? '' : `, got '${args.join(' ')}'`;
       throw new ConfigError(`bad value for '${row.name}': ${reason}${got}`);
     }
     const refusal = this.#unkept(row, value);

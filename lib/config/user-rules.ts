@@ -15,7 +15,7 @@ const latin1 = (word: string): string => bytesOf(word).toString('latin1');
 /** What is wrong with the line. It does not show passwords. */
 function faultOf(line: readonly string[]): string | undefined {
   const [name = '', ...words] = line.map(latin1);
-  if (name === '' || hasSpaces(name)) return 'a user needs a name without spaces';
+  if (line.length === 0 || hasSpaces(name)) return 'a user needs a name without spaces';
   const { rules, open } = joinSelectors(words);
   if (open !== undefined) return `a parenthesis of user ${name} is not closed`;
   let fault: string | undefined;
@@ -32,7 +32,12 @@ function withoutPassword(word: string): string {
   return sign === undefined ? word : sign + sha256(latin1(word.slice(1)));
 }
 
+/** Users are stored one to a line, so a line feed inside a selector becomes a tab. */
+function storedLine([name, ...rules]: readonly string[]): string {
+  return [name, ...rules.map(withoutPassword)].join(' ').replaceAll('\n', '\t');
+}
+
 export const userRules: Kind = {
-  parse: (line) => (faultOf(line) === undefined ? line.map(withoutPassword).join(' ') : undefined),
-  expects: (line) => faultOf(line) ?? '',
+  parse: (line) => (faultOf(line) === undefined ? storedLine(line) : undefined),
+  expects: (line) => Buffer.from(faultOf(line) ?? '', 'latin1').toString(),
 };

@@ -140,7 +140,7 @@ export async function launch(
 function usersOf(config: Config, { hashes, log }: System): Users {
   const file = usersFile(config);
   try {
-    const users = new Users(config, hashes, catalogue, file);
+    const users = new Users(config, { hashes, log }, catalogue, file);
     if (config.text('requirepass') !== '' && users.default.isOpen) {
       log.warning('requirepass has no effect: the users say that default needs no password');
     }

@@ -4,6 +4,7 @@
  * every other directive goes to all nodes alike, checked here so that a mistake is one line and not
  * one a node.
  */
+import { splitAscii } from '../base/ascii.ts';
 import { parseCommandLine } from '../config/command-line.ts';
 import { Config, ConfigError } from '../config/config.ts';
 
@@ -115,7 +116,7 @@ function nodesCount(text: string | undefined): number {
 
 /** The words of a directive that takes them; `"2 1 1"` in quotes may stand for three. */
 function accepted(settings: Config, directive: string, values: readonly string[]): string[] {
-  const words = values.flatMap((value) => value.split(/\s+/).filter((word) => word !== ''));
+  const words = values.flatMap(splitAscii);
   const ways = words.length === values.length ? [values] : [values, words];
   let refusal: unknown;
   for (const way of ways) {

@@ -18,7 +18,15 @@ export interface Category {
   readonly members: CommandSet;
   /** What a rule about it changes: its members, and all subcommands of those. */
   readonly families: CommandSet;
+  /** The commands that `-@category` denies: `families`, and later additions to the category. */
+  readonly denied: CommandSet;
 }
+
+/**
+ * Commands that joined a category after Redis 7.0. Denying the category denies them, and allowing
+ * it does not allow them, so a rule grants no more than it does in either version.
+ */
+const laterAdditions: { readonly [category: string]: readonly string[] } = { blocking: ['wait'] };
 
 export class Catalogue {
   /** A command stands before its subcommands. */
@@ -46,7 +54,9 @@ export class Catalogue {
       categories.map((category) => {
         const members = commands.filter((command) => command.categories.includes(category));
         const names = members.map(({ name }) => name);
-        return [category, { members: setOf(names), families: setOf(names.flatMap(familyOf)) }];
+        const families = setOf(names.flatMap(familyOf));
+        const denied = families.with(setOf(laterAdditions[category] ?? []));
+        return [category, { members: setOf(names), families, denied }];
       }),
     );
   }

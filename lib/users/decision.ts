@@ -1,4 +1,5 @@
 /** Whether a user may do what a request asks. Pure. */
+import { lowerAscii } from '../base/ascii.ts';
 import { globMatches } from '../base/glob.ts';
 import type { Rights } from './rights.ts';
 import type { KeyPattern, Selector } from './selector.ts';
@@ -15,11 +16,18 @@ export interface ChannelUse {
   readonly isPattern: boolean;
 }
 
+export interface DatabaseUse {
+  readonly db: number | 'all';
+  /** For ACL LOG: the index if the request names it, otherwise the command. */
+  readonly label: string;
+}
+
 /** What a request asks for. */
 export interface Wish {
   /** Full name; undefined: a command that everyone may use. */
   readonly command: string | undefined;
   readonly firstArgument: Buffer | undefined;
+  databases(): readonly DatabaseUse[];
   keys(): readonly KeyUse[];
   channels(): readonly ChannelUse[];
   /** It reads keys that it does not name. */
@@ -29,6 +37,7 @@ export interface Wish {
 export type Denial =
   | { readonly reason: 'command' }
   | { readonly reason: 'any-key' }
+  | { readonly reason: 'database'; readonly object: Buffer }
   | { readonly reason: 'key'; readonly object: Buffer }
   | { readonly reason: 'channel'; readonly object: Buffer };
 
@@ -51,7 +60,15 @@ export function denialOf({ selectors }: Rights, wish: Wish): Denial | undefined 
 
 function lackOf(selector: Selector, wish: Wish): Found | undefined {
   if (!allowsCommand(selector, wish)) return { reason: 'command', rank: 0, at: 0 };
-  return lackOfKey(selector, wish) ?? lackOfChannel(selector, wish);
+  return (
+    deniedDatabase(selector, wish) ?? lackOfKey(selector, wish) ?? lackOfChannel(selector, wish)
+  );
+}
+
+function deniedDatabase({ databases }: Selector, wish: Wish): Found | undefined {
+  if (databases === 'all') return undefined;
+  const denied = wish.databases().find(({ db }) => db === 'all' || !databases.includes(db));
+  return denied && { reason: 'database', object: Buffer.from(denied.label), rank: 0, at: 1 };
 }
 
 function lackOfKey({ keys }: Selector, wish: Wish): Found | undefined {
@@ -75,8 +92,9 @@ function lackOfChannel(selector: Selector, wish: Wish): Found | undefined {
 
 function allowsCommand(selector: Selector, { command, firstArgument }: Wish): boolean {
   if (command === undefined || selector.commands.has(command)) return true;
-  const first = firstArgument?.toString('latin1').toLowerCase();
-  return selector.firstArguments.get(command)?.some((allowed) => allowed === first) === true;
+  const allowed = selector.firstArguments.get(command);
+  if (allowed === undefined || firstArgument === undefined) return false;
+  return allowed.includes(lowerAscii(firstArgument.toString('latin1')));
 }
 
 function allowsKey(patterns: readonly KeyPattern[], { key, reads, writes }: KeyUse): boolean {

@@ -1,6 +1,6 @@
 /** What was refused to users of late, for ACL LOG. Pure. Texts have a character for each byte. */
 export interface Refused {
-  readonly reason: 'command' | 'key' | 'channel' | 'auth';
+  readonly reason: 'command' | 'key' | 'channel' | 'database' | 'auth' | 'tls-cert';
   /** Where it was asked: by itself, in a transaction, or in a script. */
   readonly context: 'toplevel' | 'multi' | 'lua';
   /** The command, key or channel. */

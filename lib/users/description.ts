@@ -10,6 +10,8 @@ export interface SelectorText {
   readonly commands: string;
   readonly keys: string;
   readonly channels: string;
+  /** Empty if all databases are allowed, because only Valkey parses `alldbs`. */
+  readonly databases: string;
 }
 
 export function describeSelector(selector: Selector, catalogue: Catalogue): SelectorText {
@@ -18,11 +20,22 @@ export function describeSelector(selector: Selector, catalogue: Catalogue): Sele
     commands: commandRules(selector, catalogue).join(' '),
     keys: keys === 'all' ? '~*' : keys.map(keyRule).join(' '),
     channels: channels === 'all' ? '&*' : channels.map((glob) => `&${glob}`).join(' '),
+    databases: databaseRule(selector),
   };
 }
 
-function keyRule({ glob, reads, writes }: KeyPattern): string {
-  if (reads && writes) return `~${glob}`;
+function databaseRule({ databases }: Selector): string {
+  if (databases === 'all') return '';
+  return databases.length === 0 ? 'resetdbs' : `db=${databases.join(',')}`;
+}
+
+function keyRule(
+  { glob, reads, writes }: KeyPattern,
+  at: number,
+  all: readonly KeyPattern[],
+): string {
+  // A pattern after `~*` is an error, but one after `%RW~*` is not.
+  if (reads && writes && (glob !== '*' || at === all.length - 1)) return `~${glob}`;
   return `%${reads ? 'R' : ''}${writes ? 'W' : ''}~${glob}`;
 }
 
@@ -37,12 +50,15 @@ export function flagsOf({ isOn, nopass, sanitizes }: Rights): readonly string[] 
 
 export function describe(rights: Rights, catalogue: Catalogue): string {
   const [own = '', ...others] = rights.selectors.map((selector) => {
-    const { commands, keys, channels } = describeSelector(selector, catalogue);
+    const { commands, keys, channels, databases } = describeSelector(selector, catalogue);
     const isOpen = selector.channels === 'all';
-    return [keys, isOpen ? '' : 'resetchannels', channels, commands].filter(Boolean).join(' ');
+    return [keys, isOpen ? '' : 'resetchannels', channels, databases, commands]
+      .filter(Boolean)
+      .join(' ');
   });
   const passwords = rights.passwords.map((hash) => `#${hash}`);
-  const selectors = others.map((text) => `(${text})`);
+  // A pattern that ends in ")" would close the selector if a space followed it. A tab does not.
+  const selectors = others.map((text) => `(${text.replaceAll(') ', ')\t')})`);
   return [...flagsOf(rights), ...passwords, own, ...selectors].join(' ');
 }
 
@@ -66,6 +82,7 @@ function commandRules(selector: Selector, catalogue: Catalogue): readonly string
     for (const argument of selector.firstArguments.get(name) ?? [])
       rules.push(`+${name}|${argument}`);
   }
+  for (const [name, allowed] of selector.newerRules) rules.push(`${allowed ? '+' : '-'}${name}`);
   return rules;
 }
 

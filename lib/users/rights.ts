@@ -2,6 +2,7 @@
  * What a user is allowed, and by which passwords it is known. Pure: rules as text make rights, and
  * every rule makes new ones, so that a list of rules counts as a whole or not at all.
  */
+import { lowerAscii, splitAscii } from '../base/ascii.ts';
 import type { Catalogue } from './catalogue.ts';
 import { RuleError, ruleErrors } from './rule-error.ts';
 import { applyToSelector, emptySelector, type Selector } from './selector.ts';
@@ -53,7 +54,7 @@ const words = new Map<string, Step>([
 /** Throws a RuleError. */
 function applyRule(rights: Rights, rule: string, terms: RuleTerms): Rights {
   if (rule === '') return rights;
-  const word = words.get(rule.toLowerCase());
+  const word = words.get(lowerAscii(rule));
   if (word !== undefined) return word(rights, terms);
   const kind = rule[0] ?? '';
   const text = rule.slice(1);
@@ -64,9 +65,9 @@ function applyRule(rights: Rights, rule: string, terms: RuleTerms): Rights {
   }
   const [own, ...others] = rights.selectors;
   if (kind === '(' && rule.endsWith(')')) {
-    const rules = text.slice(0, -1).split(/\s+/);
+    const rules = splitAscii(text.slice(0, -1));
     const added = rules.reduce(
-      (selector, one) => (one === '' ? selector : applyToSelector(selector, one, terms.catalogue)),
+      (selector, one) => applyToSelector(selector, one, terms.catalogue),
       emptySelector(terms.catalogue, terms.allChannels),
     );
     return { ...rights, selectors: [own, ...others, added] };
@@ -144,7 +145,7 @@ export function joinSelectors(words: readonly string[]): {
 /** Whether it may do everything, so that no request needs a look. */
 export function isUnlimited({ selectors }: Rights, { all }: Catalogue): boolean {
   return selectors.some(
-    ({ commands, keys, channels }) =>
-      commands.size === all.size && keys === 'all' && channels === 'all',
+    ({ commands, keys, channels, databases }) =>
+      commands.size === all.size && keys === 'all' && channels === 'all' && databases === 'all',
   );
 }

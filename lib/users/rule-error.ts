@@ -9,6 +9,7 @@ export const ruleErrors = {
   firstArgumentOfSubcommand: 'Allowing first-arg of a subcommand is not supported',
   afterAllKeys: pattern('allkeys', 'resetkeys', 'patterns'),
   afterAllChannels: pattern('allchannels', 'resetchannels', 'channels'),
+  databaseRange: 'The provided database ID is out of range',
   unknownPassword: 'The password you are trying to remove from the user does not exist',
   badHash:
     'The password hash must be exactly 64 characters and contain only lowercase hexadecimal ' +

@@ -4,8 +4,10 @@
  *
  * Rules are text of one character for each byte (latin1). Applying one makes a new selector.
  */
+import { lowerAscii } from '../base/ascii.ts';
 import type { Catalogue } from './catalogue.ts';
 import type { CommandSet } from './command-set.ts';
+import { isNewerName, type NewerRules, overrideNewerRules } from './newer-rules.ts';
 import { RuleError, ruleErrors } from './rule-error.ts';
 
 export interface KeyPattern {
@@ -20,25 +22,32 @@ export interface Selector {
   readonly beganWithAll: boolean;
   /** By command: the first arguments with which it is allowed all the same. */
   readonly firstArguments: ReadonlyMap<string, readonly string[]>;
+  readonly newerRules: NewerRules;
+  /** In ascending order. */
+  readonly databases: 'all' | readonly number[];
   readonly keys: 'all' | readonly KeyPattern[];
   readonly channels: 'all' | readonly string[];
 }
 
-const noFirstArguments: Selector['firstArguments'] = new Map();
+const noExceptions: Pick<Selector, 'firstArguments' | 'newerRules'> = {
+  firstArguments: new Map(),
+  newerRules: new Map(),
+};
+const databaseMax = 2 ** 31 - 1;
 
 /** `allChannels`: the directive acl-pubsub-default says so. */
 export function emptySelector({ none }: Catalogue, allChannels: boolean): Selector {
-  const commands = { commands: none, beganWithAll: false, firstArguments: noFirstArguments };
-  return { ...commands, keys: [], channels: allChannels ? 'all' : [] };
+  const commands = { commands: none, beganWithAll: false, ...noExceptions };
+  return { ...commands, databases: 'all', keys: [], channels: allChannels ? 'all' : [] };
 }
 
 type Step = (selector: Selector, catalogue: Catalogue) => Selector;
 
 const allCommands: Step = (selector, { all }) => {
-  return { ...selector, commands: all, beganWithAll: true, firstArguments: noFirstArguments };
+  return { ...selector, commands: all, beganWithAll: true, ...noExceptions };
 };
 const noCommands: Step = (selector, { none }) => {
-  return { ...selector, commands: none, beganWithAll: false, firstArguments: noFirstArguments };
+  return { ...selector, commands: none, beganWithAll: false, ...noExceptions };
 };
 const allKeys: Step = (selector) => ({ ...selector, keys: 'all' });
 const allChannels: Step = (selector) => ({ ...selector, channels: 'all' });
@@ -50,6 +59,8 @@ const words = new Map<string, Step>([
   ['allchannels', allChannels],
   ['&*', allChannels],
   ['resetchannels', (selector) => ({ ...selector, channels: [] })],
+  ['alldbs', (selector) => ({ ...selector, databases: 'all' })],
+  ['resetdbs', (selector) => ({ ...selector, databases: [] })],
   ['allcommands', allCommands],
   ['+@all', allCommands],
   ['nocommands', noCommands],
@@ -58,20 +69,42 @@ const words = new Map<string, Step>([
 
 /** Throws a RuleError. */
 export function applyToSelector(selector: Selector, rule: string, catalogue: Catalogue): Selector {
-  const word = words.get(rule.toLowerCase());
+  const lower = lowerAscii(rule);
+  const word = words.get(lower);
   if (word !== undefined) return word(selector, catalogue);
+  if (lower.startsWith('db=')) return { ...selector, databases: parseDatabases(rule.slice(3)) };
   const kind = rule[0];
   if (kind === '~' || kind === '%') return withKeys(selector, keyPattern(rule));
   if (kind === '&') return withChannel(selector, plainGlob(rule.slice(1)));
   if (kind !== '+' && kind !== '-') throw new RuleError(ruleErrors.syntax);
-  const name = rule.slice(1).toLowerCase();
-  const firstArgument = kind === '+' && splitFirstArgument(name, catalogue);
-  if (firstArgument) return withFirstArgument(selector, ...firstArgument);
+  return applyCommandRule(selector, lower.slice(1), kind === '+', catalogue);
+}
+
+function applyCommandRule(
+  selector: Selector,
+  name: string,
+  allowed: boolean,
+  catalogue: Catalogue,
+): Selector {
   const changed = name.startsWith('@')
-    ? catalogue.categories.get(name.slice(1))?.families
+    ? catalogue.categories.get(name.slice(1))?.[allowed ? 'families' : 'denied']
     : catalogue.families.get(name);
-  if (changed === undefined) throw new RuleError(ruleErrors.unknownName);
-  return withCommands(selector, changed, kind === '+');
+  const newerRules = overrideNewerRules(selector.newerRules, name, allowed);
+  if (changed !== undefined) return { ...withCommands(selector, changed, allowed), newerRules };
+  if (isNewerName(name)) return { ...selector, newerRules: new Map(newerRules).set(name, allowed) };
+  const firstArgument = allowed && splitFirstArgument(name, catalogue);
+  if (!firstArgument) throw new RuleError(ruleErrors.unknownName);
+  return withFirstArgument(selector, ...firstArgument);
+}
+
+function parseDatabases(list: string): readonly number[] {
+  const databases = list.split(',').map((text) => {
+    if (!/^[-+]?\d+$/.test(text)) throw new RuleError(ruleErrors.syntax);
+    const db = Number(text);
+    if (db < 0 || db > databaseMax) throw new RuleError(ruleErrors.databaseRange);
+    return db;
+  });
+  return [...new Set(databases)].sort((a, b) => a - b);
 }
 
 function withCommands(selector: Selector, changed: CommandSet, allowed: boolean): Selector {
@@ -88,7 +121,8 @@ function splitFirstArgument(name: string, catalogue: Catalogue): [string, string
   const family = catalogue.families.get(command);
   if (family === undefined) throw new RuleError(ruleErrors.unknownName);
   if (command.includes('|')) throw new RuleError(ruleErrors.firstArgumentOfSubcommand);
-  if (argument === '') throw new RuleError(ruleErrors.syntax);
+  // Text after a space would be read back from a file as further rules.
+  if (argument === '' || hasSpaces(argument)) throw new RuleError(ruleErrors.syntax);
   return family.size > 1 ? undefined : [command, argument];
 }
 
@@ -100,7 +134,7 @@ function withFirstArgument(selector: Selector, command: string, argument: string
 }
 
 function keyPattern(text: string): KeyPattern {
-  const [whole = '', access = ''] = /^%([rw]{1,2})~/i.exec(text) ?? [];
+  const [whole = '', access = ''] = /^%([rw]{1,2})(?:~|$)/i.exec(text) ?? [];
   if (text.startsWith('~')) return { glob: plainGlob(text.slice(1)), reads: true, writes: true };
   const reads = /r/i.test(access);
   const writes = /w/i.test(access);

@@ -100,7 +100,7 @@ const processView: ProcessView = {
 
 /** The users as the directives say. */
 export function usersOf(settings: Config): Users {
-  return new Users(settings, new ManualTime().system().hashes, catalogue);
+  return new Users(settings, new ManualTime().system(), catalogue);
 }
 
 /** What a simulated process gives its node. The clients speak to the dispatcher itself. */

@@ -32,6 +32,8 @@ const rules = fc.array(
     fc.constantFrom('sanitize-payload', 'skip-sanitize-payload', 'clearselectors', '+select|0'),
     fc.constantFrom('resetkeys', '%R~a', '%W~a', '~b', 'resetchannels', '&a', '&b', '(+get ~a)'),
     fc.constantFrom('(+@all ~* &*)', '(%R~x &y -@all +@read -get)', '+get|a', '+failover'),
+    fc.constantFrom('db=2,1', 'alldbs', 'resetdbs', '(db=0 +get)', '-@blocking', '+@blocking'),
+    fc.constantFrom('+hexpire', '-hexpire', '-client|capa', '+@json', '-json.set'),
     fc
       .tuple(fc.constantFrom('+', '-'), fc.constantFrom(...catalogue.names))
       .map((parts) => parts.join('')),
@@ -48,6 +50,7 @@ const wish = (request: string, reads = true): Wish => {
   return {
     command,
     firstArgument: Buffer.from(key),
+    databases: () => [],
     keys: () => keys,
     channels: () => [],
     readsAnyKey: () => false,

@@ -32,7 +32,7 @@ function setUser(call: Call, args: readonly Buffer[]): Reply {
   const rights = users.ruled(name, rules, (rule, reason) => {
     throw new RedisError(`ERR Error in ACL SETUSER modifier '${latin1(rule)}': ${reason}`);
   });
-  endForbiddenSubscribers(call, users.set(name, rights));
+  endForbiddenSubscribers(call, users.set(name, rights, rules));
   return ok;
 }
 
@@ -51,11 +51,12 @@ function getUser({ ports }: Call, args: readonly Buffer[]): Reply {
   const user = users.find(argument(args, 2).toString('latin1'));
   if (user === undefined) return null;
   const entriesOf = (selector: Selector): readonly (readonly [string, Reply])[] => {
-    const { commands, keys, channels } = describeSelector(selector, users.catalogue);
+    const { commands, keys, channels, databases } = describeSelector(selector, users.catalogue);
     return [
       ['commands', latin1(commands)],
       ['keys', latin1(keys)],
       ['channels', latin1(channels)],
+      ...(databases === '' ? [] : [['databases', databases] as const]),
     ];
   };
   const { passwords, selectors } = user.rights;
@@ -97,7 +98,7 @@ function generatePassword({ ports }: Call, args: readonly Buffer[]): Reply {
 }
 
 /** Whether the user might run the command, which is not run. */
-function dryRun({ ports, commands }: Call, args: readonly Buffer[]): Reply {
+function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Reply {
   const name = argument(args, 2);
   const request = args.slice(3);
   const user = ports.users.find(name.toString('latin1'));
@@ -105,11 +106,15 @@ function dryRun({ ports, commands }: Call, args: readonly Buffer[]): Reply {
   const entry = commands.find(request);
   if (entry === undefined) throw new RedisError(`ERR Command '${request[0]}' not found`);
   if (!entry.accepts(request.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
-  const denial = user.limits && denialUnder(user.limits, entry, request);
+  const denial = user.limits && denialUnder(user.limits, entry, request, session);
   if (denial === undefined || denial.reason === 'any-key') return ok;
-  return denial.reason === 'command'
-    ? `This user has no permissions to run the '${entry.fullName}' command`
-    : `This user has no permissions to access the '${denial.object}' ${denial.reason}`;
+  if (denial.reason === 'command') {
+    return `This user has no permissions to run the '${entry.fullName}' command`;
+  }
+  const object = denial.object.toString('latin1');
+  const target =
+    denial.reason === 'database' ? `database ${object}` : `the '${object}' ${denial.reason}`;
+  return latin1(`This user has no permissions to access ${target}`);
 }
 
 function fileOr({ ports }: Call): UsersFile {

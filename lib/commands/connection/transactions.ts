@@ -15,7 +15,7 @@ import { noteDenial } from '../denials.ts';
 import { abortedByErrors } from '../errors.ts';
 import { readEach } from '../fan-out.ts';
 import { refuseUnknownToMembers } from '../first-release.ts';
-import { denialFor, refusalInExec } from '../permissions.ts';
+import { denialsInExec, refusalInExec } from '../permissions.ts';
 import type { QueuedCommand, Session } from '../session.ts';
 import { beforeMessages } from '../subscribed.ts';
 import { versionNow } from '../versions.ts';
@@ -104,8 +104,9 @@ function runAllowed(
   queue: readonly QueuedCommand[],
   run: (allowed: readonly QueuedCommand[]) => Later<Reply>,
 ): Later<Reply> {
-  const refusals = queue.map(({ entry, args }) => {
-    const denial = denialFor(call.session, entry, args);
+  const denials = denialsInExec(call, queue);
+  const refusals = queue.map(({ entry }, at) => {
+    const denial = denials[at];
     if (denial === undefined) return undefined;
     noteDenial(call, entry, denial, 'multi');
     return new ErrorReply(refusalInExec(denial));

@@ -55,7 +55,7 @@ export function idBefore(id: StreamId): StreamId | undefined {
 }
 
 /** Redis reads these with strtoull, which skips spaces and a plus sign in front. */
-const number = /^\s*\+?(\d+)$/;
+const number = /^[\t-\r ]*\+?(\d+)$/;
 
 function unsigned(text: string): bigint | undefined {
   const [, digits] = number.exec(text) ?? [];

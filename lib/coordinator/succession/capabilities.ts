@@ -44,6 +44,7 @@ const capabilities = [
   'shared-parcels',
   'keyless-batches',
   'more-databases',
+  'database-acls',
 ] as const;
 export type Capability = (typeof capabilities)[number];
 
