@@ -90,7 +90,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'replica-serve-stale-data slave-serve-stale-data': 'yes',
     'set-proc-title': 'yes',
     'stop-writes-on-bgsave-error': 'yes',
-    'tls-session-caching': 'yes',
     'vset-force-single-threaded-execution': 'no',
   }),
   ...alike(count, {
@@ -149,7 +148,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'stream-idmp-duration': '100',
     'stream-idmp-maxsize': '100',
     'tls-session-cache-size': '20480',
-    'tls-session-cache-timeout': '300',
     // Of the first version of this server.
     'tombstone-grace-s': '86400',
     'watchdog-period': '0',
@@ -196,7 +194,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     supervised: 'no',
     'syslog-facility': 'local0',
     'syslog-ident': 'redis',
-    'tls-auth-clients-user': 'off',
     'tls-client-cert-file': '',
     'tls-client-key-file': '',
     'tls-client-key-file-pass': '',

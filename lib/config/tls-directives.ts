@@ -16,6 +16,12 @@ const protocols: Kind = {
   expects: `arguments are some of ${versions.join(', ')}`,
 };
 
+const certificateField: Kind = {
+  parse: (list) =>
+    ['off', 'CN', 'URI'].find((name) => name.toLowerCase() === list.join(' ').toLowerCase()),
+  expects: 'argument(s) must be one of the following: CN, URI, off',
+};
+
 /** What later connections are greeted with. */
 export const greetings: readonly (OwnDirective & { readonly mutable: true })[] = [
   {
@@ -59,6 +65,18 @@ export const greetings: readonly (OwnDirective & { readonly mutable: true })[] =
     ...word,
     summary: 'Parameters for ciphers with DHE; empty: well-known ones.',
   },
+  {
+    name: 'tls-session-caching',
+    default: 'yes',
+    ...yesNo,
+    summary: 'Let clients resume TLS sessions.',
+  },
+  {
+    name: 'tls-session-cache-timeout',
+    default: '300',
+    ...integer(0, 2 ** 31 - 1),
+    summary: 'Seconds for which a TLS session can be resumed.',
+  },
 ].map((row) => ({ ...row, mutable: true }));
 
 export const tlsDirectives: readonly OwnDirective[] = [
@@ -69,4 +87,11 @@ export const tlsDirectives: readonly OwnDirective[] = [
     summary: 'Port for clients with TLS; 0 means none. With `port 0` there is no other one.',
   },
   ...greetings,
+  {
+    name: 'tls-auth-clients-user',
+    default: 'off',
+    ...certificateField,
+    mutable: true,
+    summary: 'Log clients in as the user that this field of their certificate names: CN or URI.',
+  },
 ];

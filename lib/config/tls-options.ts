@@ -1,15 +1,12 @@
 /** What the directives of TLS ask of a listener for clients. */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import {
-  createSecureContext,
-  DEFAULT_CIPHERS,
-  type SecureVersion,
-  type TlsOptions,
-} from 'node:tls';
+import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
 import { bytesOf } from '../base/byte-text.ts';
+import type { TlsOptions } from '../server/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
+import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
 import { greetings } from './tls-directives.ts';
 
 /** Calls back when CONFIG SET has changed what later connections are greeted with. */
@@ -41,35 +38,43 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
     return bytes;
   };
   const isAsked = text('tls-auth-clients') !== 'no';
-  const directory = text('tls-ca-cert-dir');
-  const more =
-    directory === '' ? [] : orConfigError('tls-ca-cert-dir', () => filesIn(at(directory)));
-  const roots = [read('tls-ca-cert-file') ?? [], more].flat();
-  if (isAsked && roots.length === 0) {
+  const caPath = text('tls-ca-cert-dir');
+  const directory =
+    caPath === '' ? undefined : orConfigError('tls-ca-cert-dir', () => new CaDirectory(at(caPath)));
+  const bundle = read('tls-ca-cert-file');
+  const bundled = bundle ? orConfigError('tls-ca-cert-file', () => parseBundle(bundle)) : [];
+  const roots = (): Buffer[] => [...bundled, ...(directory?.certificates ?? [])];
+  if (isAsked && bundle === undefined && directory === undefined) {
     throw new ConfigError(
       'tls-port needs tls-ca-cert-file or tls-ca-cert-dir, or tls-auth-clients no: ' +
         'clients must show a certificate',
     );
   }
-  if (roots.length > 0 && !roots.some(isCertificate)) {
-    throw new ConfigError('tls-ca-cert-file and tls-ca-cert-dir: no certificate in PEM');
-  }
   const accepted = text('tls-protocols').split(' ') as SecureVersion[];
   const [cert, key] = [needed('tls-cert-file'), needed('tls-key-file')];
-  const passphrase = text('tls-key-file-pass');
-  checkPair(cert, key, passphrase);
   const options: TlsOptions = {
     cert,
-    key,
-    passphrase,
+    // Decrypted here because a TLS context accepts only passphrases in UTF-8.
+    key: privateKeyFor(cert, key, text('tls-key-file-pass')).export({
+      type: 'pkcs8',
+      format: 'pem',
+    }),
+    secureOptions: secureOptions(accepted, text('tls-session-caching') === 'yes'),
+    sessionTimeout: Number(text('tls-session-cache-timeout')),
     ciphers: ciphersOf(text('tls-ciphersuites'), text('tls-ciphers')),
     honorCipherOrder: text('tls-prefer-server-ciphers') === 'yes',
     dhparam: read('tls-dh-params-file') ?? 'auto',
     requestCert: isAsked,
     rejectUnauthorized: text('tls-auth-clients') === 'yes',
-    ...(roots.length > 0 && { ca: roots }),
+    // Set even when empty, or Node.js would trust its built-in public CAs.
+    ca: roots(),
+    refresh: () => {
+      if (directory?.refresh()) latest = { ...options, ca: roots() };
+      return latest;
+    },
     ...(accepted[0] && { minVersion: accepted[0], maxVersion: accepted.at(-1) }),
   };
+  let latest = options;
   const { ciphers } = options;
   orConfigError('tls-ciphers or tls-ciphersuites', () => createSecureContext({ ciphers }));
   orConfigError('TLS', () => createSecureContext(options));
@@ -80,11 +85,11 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
  * OpenSSL's own messages name no file, and it takes an RSA certificate with the key of another
  * kind: such a server would refuse every client.
  */
-function checkPair(cert: Buffer, key: Buffer, passphrase: string): void {
+function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject {
   if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no certificate in PEM');
-  let isPair: boolean;
+  let privateKey: KeyObject;
   try {
-    isPair = new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase }));
+    privateKey = createPrivateKey({ key, passphrase: bytesOf(passphrase) });
   } catch {
     throw new ConfigError(
       key.includes('ENCRYPTED')
@@ -92,22 +97,18 @@ function checkPair(cert: Buffer, key: Buffer, passphrase: string): void {
         : 'tls-key-file: no private key in PEM',
     );
   }
-  if (!isPair) throw new ConfigError('tls-key-file: not the key of the first in tls-cert-file');
+  if (new X509Certificate(cert).checkPrivateKey(privateKey)) return privateKey;
+  throw new ConfigError('tls-key-file: not the key of the first in tls-cert-file');
 }
 
-function isCertificate(bytes: Buffer): boolean {
-  try {
-    return bytes.includes('-----BEGIN') && new X509Certificate(bytes).raw.length > 0;
-  } catch {
-    return false;
-  }
-}
-
-function filesIn(directory: string): readonly Buffer[] {
-  return readdirSync(directory)
-    .map((name) => resolve(directory, name))
-    .filter((path) => statSync(path).isFile())
-    .map((path) => readFileSync(path));
+function secureOptions(accepted: readonly SecureVersion[], allowsResumption: boolean): number {
+  // Renegotiation would let a client replace the certificate that was verified.
+  let flags = constants.SSL_OP_NO_RENEGOTIATION;
+  if (!allowsResumption) flags |= constants.SSL_OP_NO_TICKET;
+  // `minVersion` and `maxVersion` cannot exclude a version between them.
+  if (accepted[0] && !accepted.includes('TLSv1.1')) flags |= constants.SSL_OP_NO_TLSv1_1;
+  if (accepted[0] && !accepted.includes('TLSv1.2')) flags |= constants.SSL_OP_NO_TLSv1_2;
+  return flags;
 }
 
 /** Node has one list for all versions. */

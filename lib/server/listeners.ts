@@ -4,11 +4,15 @@
  */
 import { chmodSync, lstatSync, unlinkSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
+import { createServer as createTlsServer, type TlsOptions as NodeTlsOptions } from 'node:tls';
 import { ListenError, ownPort } from '../runtime/listening.ts';
 import { withSharedReads } from '../runtime/shared-reads.ts';
+import { certificateFault } from './client-certificates.ts';
 
-export type { TlsOptions };
+export interface TlsOptions extends NodeTlsOptions {
+  /** Returns the options for the next handshake: a new object once the CA directory has changed. */
+  refresh(): TlsOptions;
+}
 
 export interface ClientListener {
   /** 0 for a path. */
@@ -59,9 +63,16 @@ export async function listenWithTls(
   options: TlsOptions,
 ): Promise<TlsListener> {
   const greeted = new Map<string, Socket>();
+  let current = options;
   const all = { ...options, noDelay: true, handshakeTimeout: handshakeMs };
   const server = createTlsServer(all, (socket) => {
     greeted.delete(peerOf(socket));
+    const fault = certificateFault(socket, current.rejectUnauthorized === true);
+    if (fault !== undefined) {
+      events.onRefused(fault, socket);
+      socket.destroy();
+      return;
+    }
     socket.allowHalfOpen = true;
     events.onConnection(socket);
   });
@@ -78,11 +89,20 @@ export async function listenWithTls(
   });
   const listener = await listen(server, { host, port, ...ownPort }, events);
   const renew = (next: TlsOptions): void => {
+    if (next === current) return;
     server.setSecureContext(next);
+    current = next;
     // Of these two the server itself keeps account.
     const { requestCert, rejectUnauthorized } = next;
     Object.assign(server, { requestCert, rejectUnauthorized });
   };
+  server.prependListener('connection', () => {
+    try {
+      renew(current.refresh());
+    } catch {
+      // The CA directory cannot be listed at the moment. The loaded certificates remain in use.
+    }
+  });
   const close = (): Promise<void> => {
     const closed = listener.close();
     for (const socket of greeted.values()) socket.destroy();

@@ -17,6 +17,7 @@ import { OutputPages } from '../protocol/resp-writer.ts';
 import { listenOnAll } from '../runtime/listening.ts';
 import type { System, Timer } from '../runtime/ports.ts';
 import { isLoopback, refusal } from './admission.ts';
+import { certificateIdentities } from './client-certificates.ts';
 import type { ClientRegistry } from './client-registry.ts';
 import { Connection, type Surroundings } from './connection.ts';
 import { ClientLimits, sweepPeriodMs } from './limits.ts';
@@ -207,6 +208,10 @@ export class RespServer {
       this.#system.clock.monotonicMs(),
     );
     this.#users.welcome(session);
+    if (this.#options.tls !== undefined) {
+      const field = this.#settings.text('tls-auth-clients-user');
+      this.#users.authenticateByCertificate(session, certificateIdentities(socket, field));
+    }
     return session;
   }
 
