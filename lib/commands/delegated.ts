@@ -97,6 +97,10 @@ function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): stri
   if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
     ports.members.requireAll('database-acls', 'a script of a user with a db= rule');
   }
+  // Members without that capability also mistake byte 0xA0 in a selector for a space.
+  if (user.limits.selectors.length > 1 && user.permissions.includes('\xa0')) {
+    ports.members.requireAll('database-acls', 'a script of a user with non-ASCII selectors');
+  }
   return user.permissions;
 }
 
