@@ -91,7 +91,7 @@ const packages: readonly (readonly [place: string, names: readonly string[]])[] 
   ['storage/level/level-view.ts', ['classic-level']],
   ['storage/level/disk-files.ts', ['node:fs', 'node:fs/promises', 'node:path', 'node:util']],
   ['runtime/shared-reads.ts', ['node:net']],
-  ['transport/tcp-sockets.ts', ['node:net']],
+  ['transport/tcp-sockets.ts', ['node:dns', 'node:net']],
   ['monitoring/exposition.ts', ['prom-client']],
   ['monitoring/http-server.ts', ['node:events', 'node:fs', 'node:http', 'node:net']],
   ['launch/health-check.ts', ['node:http']],

@@ -400,6 +400,14 @@ export const directives: readonly OwnDirective[] = [
     summary: 'Found the ring together with the seeds.',
   },
   {
+    name: 'bootstrap-expect',
+    default: '0',
+    ...integer(0, 1000),
+    summary:
+      'Create a new ring once at least this many empty nodes have found each other. ' +
+      'Use more than half of the nodes that you start. Implies bootstrap; 0 turns it off.',
+  },
+  {
     name: 'replace-node',
     default: '',
     ...word,

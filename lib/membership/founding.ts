@@ -50,6 +50,7 @@ import {
   rememberWhetherAlone,
 } from './ring-rows.ts';
 import type { RingTable } from './ring-table.ts';
+import { SeedResolver } from './seed-resolver.ts';
 import { addressesOf, nameOfAddress } from './seeds.ts';
 import { SpareIdentity } from './spare-identity.ts';
 import type { Refusal } from './standing.ts';
@@ -64,6 +65,8 @@ export interface FoundingOptions {
   readonly isGiven: (directive: string) => boolean;
   readonly seeds: readonly PeerAddress[];
   readonly bootstrap: boolean;
+  /** The minimum number of founding members; 0 if unset. Implies `bootstrap`. */
+  readonly expectedNodes: number;
   /** Name or id of the dead member to replace; empty: none. */
   readonly replace: string;
   /** A storage that has lost its identity is read with the spare one. */
@@ -94,6 +97,8 @@ export interface Belonging {
 }
 
 const tickMs = 1000;
+/** How often a ring member resolves its seed names. A node without a ring does so every tick. */
+const resolvePeriodMs = 5000;
 const waitLogMs = 10_000;
 const joinTimeoutMs = 2000;
 
@@ -107,6 +112,7 @@ export class Founding {
   readonly #options: FoundingOptions;
   readonly #introductions: Introductions;
   readonly #spare: SpareIdentity;
+  readonly #resolver: SeedResolver;
   readonly #timers: Timer[] = [];
   #belonging: Belonging | undefined;
   #isJoining = false;
@@ -116,6 +122,7 @@ export class Founding {
     this.#ports = ports;
     this.#options = options;
     this.#introductions = new Introductions(ports.transport);
+    this.#resolver = new SeedResolver(ports, options.seeds, options.expectedNodes);
     this.#spare = new SpareIdentity(ports.files, ports.system);
   }
 
@@ -142,8 +149,10 @@ export class Founding {
         'the data directory has records but no readable identity: restore it, or start empty',
       );
     }
-    const seeds = [...this.#options.seeds, ...addressesOf(memory.joining ?? '')];
-    if (seeds.length > 0) return this.#gather(memory, seeds);
+    if (this.#options.seeds.length > 0 || memory.joining !== undefined) return this.#gather(memory);
+    if (this.#options.expectedNodes > 1) {
+      throw new IdentityError("'bootstrap-expect' needs 'seeds' to find the other nodes");
+    }
     if (this.#options.replace === '') return this.#foundAlone();
     throw new IdentityError("'replace-node' needs seeds: members of the ring to join");
   }
@@ -250,9 +259,11 @@ export class Founding {
     return ring;
   }
 
-  async #gather({ nodeId: known }: Memory, seeds: readonly PeerAddress[]): Promise<Belonging> {
+  async #gather({ nodeId: known, joining }: Memory): Promise<Belonging> {
     const { system } = this.#ports;
-    const { settings, isGiven, bootstrap, replace } = this.#options;
+    const { settings, isGiven, expectedNodes, replace } = this.#options;
+    // A replacement belongs to an existing ring, whatever a shared configuration says.
+    const bootstrap = replace === '' && (this.#options.bootstrap || expectedNodes > 0);
     const nodeId = known ?? system.random.bytes(nodeIdBytes);
     if (known === undefined) await rememberNode(this.#store, nodeId, system);
     const introductions = this.#introductions;
@@ -260,51 +271,61 @@ export class Founding {
       nodeId,
       settings,
       isGiven,
-      seeds,
+      seeds: this.#resolver.seeds,
+      remembered: addressesOf(joining ?? ''),
+      transport: this.#ports.transport,
+      expectedNodes,
       bootstrap,
       replace,
       facts: () => this.#factsOf(nodeId.toString('hex')),
       ask: (peer) => introductions.ask(peer),
+      discover: (peer, request) => introductions.discover(peer, request),
       join: (peer, request) => this.#join(peer, request),
     });
     introductions.enter(gathering);
-    await this.#open(nodeId, seeds);
+    await this.#open(nodeId);
+    this.#timers.push(this.#resolver.watch(tickMs, () => gathering.updateAddresses()));
+    const seeds = this.#options.seeds.map(nameOfAddress);
     const say = (): void => {
       const waitingFor = gathering.waitingFor();
-      system.log.notice('waiting for a ring', { waitingFor, bootstrap });
+      system.log.notice('waiting for a ring', { waitingFor, bootstrap, seeds });
     };
     say();
     this.#every(waitLogMs, say);
-    this.#every(tickMs, () => gathering.refresh());
+    this.#every(tickMs, () => {
+      gathering.updateAddresses();
+      gathering.refresh();
+    });
     const offer = await gathering.done;
     this.stop();
-    return this.#keep(offer);
+    return this.#keep(offer, gathering.addresses);
   }
 
   async #rejoin(membership: RingMembership): Promise<Belonging> {
     const belonging = this.#belong(membership);
     rememberWhetherAlone(this.#store, membership, this.#ports.system).listen(nothing, nothing);
     this.#introductions.enter(belonging.keeper);
-    await this.#open(membership.identity.nodeId, this.#options.seeds);
+    await this.#open(membership.identity.nodeId);
     return this.#start(belonging);
   }
 
-  #keep(membership: RingMembership): Belonging {
-    const belonging = this.#start(this.#belong(membership));
+  /** The keeper inherits the `dialled` addresses, and drops those that it does not need. */
+  #keep(membership: RingMembership, dialled: readonly PeerAddress[]): Belonging {
+    const belonging = this.#belong(membership);
+    belonging.keeper.setSeeds(dialled);
+    this.#start(belonging);
     this.#introductions.enter(belonging.keeper);
     return belonging;
   }
 
-  async #open(nodeId: Buffer, seeds: readonly PeerAddress[]): Promise<void> {
+  async #open(nodeId: Buffer): Promise<void> {
     const { transport } = this.#ports;
     this.#introductions.listen();
     await transport.start(nodeId);
-    for (const seed of seeds) transport.dial(seed);
   }
 
   #belong(membership: RingMembership): Belonging {
     const { system } = this.#ports;
-    const { seeds } = this.#options;
     const topology = new Topology(this.#store, system, membership);
     assert(
       topology.members.some(({ id }) => id === topology.selfId),
@@ -312,7 +333,6 @@ export class Founding {
     );
     const addresses = new Addresses(topology);
     const keeper = new Keeper(this.#ports, topology, addresses, {
-      seeds,
       facts: () => this.#factsOf(topology.selfId),
       ask: (peer) => this.#introductions.ask(peer),
       isJoining: () => this.#isJoining,
@@ -322,6 +342,8 @@ export class Founding {
 
   #start(belonging: Belonging): Belonging {
     belonging.keeper.start();
+    const dialSeeds = (): void => belonging.keeper.setSeeds(this.#resolver.memberAddresses);
+    this.#timers.push(this.#resolver.watch(resolvePeriodMs, dialSeeds));
     this.#belonging = belonging;
     this.#every(tickMs, () => belonging.keeper.refresh());
     return belonging;

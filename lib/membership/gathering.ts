@@ -4,6 +4,11 @@
  * others wait for its offer. If a seed is in a ring already, this node asks it for admission until
  * a member offers the ring.
  *
+ * With DNS names or `bootstrap-expect`, nodes may start from different lists, so they also exchange
+ * the addresses they know. The founder's last round is then a proposal: each member stores the
+ * proposer's address before it replies, and reports it to every later proposer, which must reach
+ * that node first. Two proposers with a common member thus meet, and only one creates a ring.
+ *
  * The founder decides by writing the ring to its own disk. Only then does it offer the ring to the
  * members, until all have it (`keeper.ts`), however often nodes crash. A node accepts an offer if
  * it is empty, is not founding a ring itself, and has no contradicting configuration; it answers
@@ -19,7 +24,13 @@ import type { MemberFacts } from '../gossip/member-facts.ts';
 import { firstLayout } from '../ring/claim.ts';
 import type { System } from '../runtime/ports.ts';
 import type { Store } from '../storage/store.ts';
-import { type PeerAddress, PeerError, type PeerId } from '../transport/transport.ts';
+import {
+  type PeerAddress,
+  PeerError,
+  type PeerId,
+  type Transport,
+} from '../transport/transport.ts';
+import { type DiscoveryReply, type DiscoveryRequest, unavailable } from './discovery-messages.ts';
 import {
   checkAgainst,
   type Identity,
@@ -30,21 +41,21 @@ import {
 } from './identity.ts';
 import { type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
 import type { Phase } from './introductions.ts';
-import { type RingMembership, rememberRing } from './ring-rows.ts';
+import { type RingMembership, rememberRing, rememberSeeds } from './ring-rows.ts';
 import { newestOf } from './ring-table.ts';
-import { Seeds } from './seeds.ts';
+import { nameOfAddress, Seeds, type SeedsOptions } from './seeds.ts';
 
-export interface GatheringOptions {
+export interface GatheringOptions extends SeedsOptions {
   readonly nodeId: Buffer;
   readonly settings: RingSettings;
   readonly isGiven: (directive: string) => boolean;
-  readonly seeds: readonly PeerAddress[];
-  readonly bootstrap: boolean;
+  readonly transport: Pick<Transport, 'dial' | 'forget'>;
   facts(): MemberFacts;
   /** Name or id of the dead member whose place to take; empty: none. */
   readonly replace: string;
   /** Asks a peer for its introduction; settles after `heard`. */
   ask(peer: PeerId): Deferred<void>;
+  discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply>;
   /** Asks a member to admit this node. Fails with the member's reason, a RESP error text. */
   join(peer: PeerId, request: JoinRequest): Deferred<unknown>;
 }
@@ -74,30 +85,86 @@ export class Gathering implements Phase {
     this.#system = system;
     this.#options = options;
     this.#id = options.nodeId.toString('hex');
-    this.#seeds = new Seeds(options.seeds, options.bootstrap ? this.#id : undefined);
+    this.#seeds = new Seeds(this.#id, system.clock, options);
+  }
+
+  /** The addresses being dialled. */
+  get addresses(): readonly PeerAddress[] {
+    return this.#seeds.addresses;
+  }
+
+  /** Dials new addresses and drops expired ones. */
+  updateAddresses(): void {
+    if (this.#chosen !== undefined) return;
+    const { transport } = this.#options;
+    for (const address of this.#seeds.update()) transport.forget(address);
+    for (const address of this.#seeds.addresses) transport.dial(address);
   }
 
   /** Asks all seeds again, because a seed that was empty may be in a ring by now. */
   refresh(): void {
     if (this.#asking || this.#chosen !== undefined) return;
     const peers = this.#seeds.peers();
+    const isProposal = this.#mayFound();
+    const available = new Set<PeerId>();
     let open = peers.length;
-    let sound = true;
-    this.#asking = open > 0;
-    const answered = (isThere: boolean): void => {
-      sound &&= isThere;
-      open -= 1;
-      if (open > 0) return;
+    const finish = (): void => {
       this.#asking = false;
-      if (sound && this.#mayFound()) this.#found();
+      if (!this.#mayFound() || (this.#seeds.needsDiscovery && !isProposal)) return;
+      if (this.#seeds.members().every(({ id }) => available.has(id))) this.#found();
     };
+    this.#asking = true;
+    if (open === 0) finish();
     for (const peer of peers) {
-      this.#options.ask(peer).listen(
-        () => answered(true),
-        () => answered(false),
-      );
+      const answered = (isAvailable: boolean): void => {
+        if (isAvailable) available.add(peer);
+        open -= 1;
+        if (open === 0) finish();
+      };
+      this.#poll(peer, isProposal).listen(answered, () => {
+        this.#seeds.forget(peer);
+        answered(false);
+      });
     }
-    if (open === 0 && this.#mayFound()) this.#found();
+  }
+
+  /** Resolves to false if the peer cannot be a founding member at the moment. */
+  #poll(peer: PeerId, isProposal: boolean): Deferred<boolean> {
+    return this.#options.ask(peer).then((): Later<boolean> => {
+      if (!this.#seeds.needsDiscovery) return true;
+      const { host, peerPort: port } = this.#options.facts();
+      return this.#options.discover(peer, { isProposal, address: { host, port } }).then((reply) => {
+        for (const contact of reply.contacts) this.#seeds.learn(contact);
+        this.updateAddresses();
+        return reply.isAvailable;
+      });
+    });
+  }
+
+  discover(from: PeerId, { isProposal, address }: DiscoveryRequest): Later<DiscoveryReply> {
+    if (this.#chosen !== undefined) return unavailable;
+    const sender = { id: from, address, isRequired: false };
+    this.#seeds.learn(sender);
+    this.updateAddresses();
+    const reply = { isAvailable: true, contacts: [sender, ...this.#seeds.contacts()] };
+    if (!isProposal) return reply;
+    const proposers = this.#seeds.addProposer(from, address).map(nameOfAddress);
+    return rememberSeeds(this.#store, proposers, this.#system).then(
+      () => reply,
+      () => unavailable,
+    );
+  }
+
+  connected(peer: PeerId, address: PeerAddress): void {
+    this.#seeds.connected(peer, address);
+    // An earlier introduction over the peer's own link must not make the next one look old.
+    this.#seeds.forget(peer);
+  }
+
+  contacted(peer: PeerId, { ring }: Introduction, address: PeerAddress): void {
+    if (!this.#seeds.needsDiscovery) return;
+    this.#seeds.learn({ id: peer, address, isRequired: ring !== undefined });
+    this.updateAddresses();
   }
 
   /** What is missing, for the log. */
@@ -114,12 +181,12 @@ export class Gathering implements Phase {
       listsYou: chosen.members.includes(to),
       removedYou: false,
     };
-    const yourHost = address?.host ?? '';
+    const yourHost = (address && this.#seeds.hostOf(to)) ?? '';
     return { facts: this.#options.facts(), bootstrap, ring, foundAt: '', yourHost };
   }
 
-  heard(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void {
-    const isNews = this.#seeds.note(peer, introduction, address);
+  heard(peer: PeerId, introduction: Introduction): void {
+    const isNews = this.#seeds.note(peer, introduction);
     const { ring } = introduction;
     if (ring?.removedYou === true) {
       this.done.fail(new IdentityError('this node was removed from its ring: start it empty'));
@@ -137,7 +204,7 @@ export class Gathering implements Phase {
   }
 
   ownAddress(address: PeerAddress): void {
-    this.#seeds.noteOwn(address);
+    this.#seeds.connected(this.#id, address);
     if (this.#mayFound()) this.refresh();
   }
 
@@ -206,17 +273,22 @@ export class Gathering implements Phase {
   }
 
   #mayFound(): boolean {
-    return this.#options.bootstrap && this.#chosen === undefined && this.#seeds.areReady();
+    return (
+      this.#options.bootstrap && this.#chosen === undefined && this.#seeds.missing().length === 0
+    );
   }
 
   #found(): void {
     const { random, hashes, log } = this.#system;
-    const { settings, nodeId } = this.#options;
+    const { settings, nodeId, expectedNodes } = this.#options;
     const ringKey = random.bytes(ringKeyBytes);
     const identity: Identity = { ...settings, nodeId, ringKey };
     const { host: announced, ...facts } = this.#options.facts();
     const host = announced || (this.#seeds.ownHost ?? '127.0.0.1');
     const candidates: Member[] = [{ id: this.#id, host, ...facts }, ...this.#seeds.members()];
+    if (candidates.length === 1 && this.#seeds.needsDiscovery && expectedNodes === 0) {
+      log.warning('the seed names list only this node; set bootstrap-expect to wait for others');
+    }
     const layout = firstLayout(candidates, settings.partitions, settings.n);
     const byId = new Map(candidates.map((member) => [member.id, member]));
     const members = layout.members.flatMap((id) => byId.get(id) ?? []);

@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { CodecError } from '../base/byte-reader.ts';
 import { RedisError } from '../base/errors.ts';
-import { type Deferred, type Later, nothing } from '../base/later.ts';
+import { after, type Deferred, type Later, nothing } from '../base/later.ts';
 import { pause, type System } from '../runtime/ports.ts';
 import {
   type PeerAddress,
@@ -13,6 +13,15 @@ import {
   type PeerId,
   type Transport,
 } from '../transport/transport.ts';
+import {
+  type DiscoveryReply,
+  type DiscoveryRequest,
+  decodeDiscoveryReply,
+  decodeDiscoveryRequest,
+  encodeDiscoveryReply,
+  encodeDiscoveryRequest,
+  unavailable,
+} from './discovery-messages.ts';
 import { IdentityError } from './identity.ts';
 import {
   decodeIntroduction,
@@ -31,6 +40,11 @@ export interface Phase {
   /** `address`: the dialled address, if this node dialled. */
   introduction(to: PeerId, address?: PeerAddress): Introduction;
   heard(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void;
+  /** A dialled address has led to this peer. */
+  connected?(peer: PeerId, address: PeerAddress): void;
+  /** A peer that listens at `address` has introduced itself over its own link. */
+  contacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
+  discover?(from: PeerId, request: DiscoveryRequest): Later<DiscoveryReply>;
   gone(peer: PeerId): void;
   ownAddress(address: PeerAddress): void;
   offered(from: PeerId, offer: RingMembership): Later<Buffer>;
@@ -42,6 +56,8 @@ export interface Phase {
 }
 
 const whoTimeoutMs = 1000;
+/** The peer may sync its disk before it answers. */
+const discoverTimeoutMs = 5000;
 const findTimeoutMs = 3000;
 const findPeriodMs = 20;
 
@@ -63,12 +79,16 @@ export class Introductions {
 
   /** Call it in the first phase, before the transport starts. */
   listen(): void {
-    this.#transport.handle(membershipKinds.who, ({ from, body }) => {
-      this.#current.heard(
-        from,
-        readOrRefuse(() => decodeIntroduction(body)),
-        undefined,
-      );
+    this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
+      const { isProposal, address } = readOrRefuse(() => decodeDiscoveryRequest(body));
+      const request = { isProposal, address: senderAddress(address, fromHost) };
+      return after(this.#current.discover?.(from, request) ?? unavailable, encodeDiscoveryReply);
+    });
+    this.#transport.handle(membershipKinds.who, ({ from, fromHost, body }) => {
+      const said = readOrRefuse(() => decodeIntroduction(body));
+      const { host, peerPort: port } = said.facts;
+      this.#current.contacted?.(from, said, senderAddress({ host, port }, fromHost));
+      this.#current.heard(from, said, undefined);
       return encodeIntroduction(this.#current.introduction(from));
     });
     this.#transport.handle(membershipKinds.offer, ({ from, body }) =>
@@ -86,6 +106,7 @@ export class Introductions {
     );
     this.#transport.onConnected((peer, address) => {
       this.#connected.set(peer, address);
+      this.#current.connected?.(peer, address);
       this.#introduce(peer);
     });
     this.#transport.onDisconnected((peer) => {
@@ -111,6 +132,17 @@ export class Introductions {
     });
   }
 
+  /** Older versions refuse this request. Their introduction alone shows that they are empty. */
+  discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply> {
+    const body = encodeDiscoveryRequest(request);
+    return this.#transport
+      .call(peer, membershipKinds.discover, body, discoverTimeoutMs)
+      .then(decodeDiscoveryReply, (error: unknown) => {
+        if (!(error instanceof PeerError) || error.code !== 'refused') throw error;
+        return { isAvailable: true, contacts: [] };
+      });
+  }
+
   /** The peer at an address; undefined if none with this cluster-name answers within a moment. */
   async find(address: PeerAddress, { timers, clock }: System): Promise<PeerId | undefined> {
     const name = nameOfAddress(address);
@@ -132,6 +164,11 @@ export class Introductions {
     assert(this.#phase !== undefined, 'a phase has been entered');
     return this.#phase;
   }
+}
+
+/** A node that listens on all interfaces announces no host. */
+function senderAddress({ host, port }: PeerAddress, fromHost: string): PeerAddress {
+  return { host: host || fromHost.replace(/^::ffff:/, ''), port };
 }
 
 /** Decodes a message; one that cannot be read is refused, and is no fault of this node. */

@@ -33,8 +33,6 @@ import { nameOfAddress } from './seeds.ts';
 import type { Topology } from './topology.ts';
 
 export interface KeeperOptions {
-  /** Seeds are always dialled, beside the known addresses of members. */
-  readonly seeds: readonly PeerAddress[];
   facts(): MemberFacts;
   ask(peer: PeerId): Deferred<void>;
   /** Whether this node gives up its ring to join another one. */
@@ -62,6 +60,7 @@ export class Keeper implements Phase {
   readonly #addresses: Addresses;
   readonly #options: KeeperOptions;
   readonly #tag: Buffer;
+  #seeds: readonly PeerAddress[] = [];
   #events: KeeperEvents | undefined;
   /** Events from before `serve`. */
   readonly #untold: ((events: KeeperEvents) => void)[] = [];
@@ -94,6 +93,14 @@ export class Keeper implements Phase {
     this.#addresses.hear(this.#topology.selfId, facts);
     this.#dialAll();
     this.#topology.onChange(() => this.#dialAll());
+  }
+
+  /** Seeds are always dialled, beside the known addresses of members. */
+  setSeeds(seeds: readonly PeerAddress[]): void {
+    const before = this.#seeds;
+    this.#seeds = seeds;
+    for (const address of seeds) this.#transport.dial(address);
+    for (const address of before) this.#forget(address);
   }
 
   /** Nodes are admitted only after this. */
@@ -197,7 +204,7 @@ export class Keeper implements Phase {
   }
 
   #isSeed(where: string | undefined): boolean {
-    return this.#options.seeds.some((seed) => nameOfAddress(seed) === where);
+    return this.#seeds.some((seed) => nameOfAddress(seed) === where);
   }
 
   #hand(peer: PeerId): void {

@@ -1,6 +1,6 @@
 /**
- * Message kinds of membership. Part of the wire format: append only, 1..9; 5 and 6 belong to
- * `gossip/`.
+ * Message kinds of membership. Part of the wire format: append only, 1..9 and 90..99; 5 and 6
+ * belong to `gossip/`.
  */
 export const membershipKinds = {
   /** A ping. Its body and that of the answer have the same form. */
@@ -17,4 +17,6 @@ export const membershipKinds = {
   layouts: 8,
   /** Asks to admit a node. */
   join: 9,
+  /** Exchanges addresses between nodes without a ring, and proposes a new ring. */
+  discover: 90,
 } as const;

@@ -6,7 +6,7 @@
  *   identity    see `identity.ts`; kept twice, and once more in a row of its own family while the
  *               node is its whole ring, which can be founded again with it
  *   ring-0, -1  u8 2 | varint generation | table (ring-table.ts)
- *   joining     the seed of the ring that this empty node is to join, as text
+ *   joining     addresses of nodes whose ring this empty node is to join, in the syntax of `seeds`
  *   incarnation varint: how often this node has started; kept twice
  *
  * The table is written to the two ring rows in turn, so the row that holds generation g is number
@@ -190,6 +190,15 @@ export function forgetRing(store: Store, seed: string, { hashes }: System): Defe
     { key: aloneKey, row: undefined, previous: undefined },
     sealMeta(names.joining, Buffer.from(seed), hashes.crc32),
   ]);
+}
+
+/** Stores addresses that this node must consult until it has a ring. Settles once durable. */
+export function rememberSeeds(
+  store: Store,
+  seeds: readonly string[],
+  { hashes }: System,
+): Deferred<void> {
+  return writeSynced(store, [sealMeta(names.joining, Buffer.from(seeds.join(',')), hashes.crc32)]);
 }
 
 /** Stores facts of members. Losing them does no harm, because the members repeat them. */

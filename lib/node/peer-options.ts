@@ -51,6 +51,7 @@ export function foundingOptions(
     isGiven: (name) => config.isGiven(name),
     seeds: seedsOf(config.text('seeds')),
     bootstrap: config.flag('bootstrap'),
+    expectedNodes: config.number('bootstrap-expect'),
     replace: config.text('replace-node'),
     salvage: config.flag('salvage'),
     // Members on other machines always have a secret.

@@ -9,7 +9,7 @@
  * closed in favour of another, because requests on it may be under way.
  */
 import { assert } from '../base/assert.ts';
-import { Deferred } from '../base/later.ts';
+import { Deferred, type Later } from '../base/later.ts';
 import { requestKindMax } from '../protocol/peer-frames.ts';
 import { listenOnAll } from '../runtime/listening.ts';
 import type { System, Timer } from '../runtime/ports.ts';
@@ -160,6 +160,10 @@ export class PeerTransport implements Transport {
     const dialler = new Dialler(this.#diallerPorts, address);
     this.#diallers.set(name, dialler);
     if (this.#nodeId !== undefined) dialler.start();
+  }
+
+  resolve(host: string): Later<readonly string[]> {
+    return this.#sockets.resolve(host);
   }
 
   forget(address: PeerAddress): void {

@@ -3,6 +3,7 @@
  * file and everything above (handshake, frames, deadlines, reconnecting) is the same code over
  * either.
  */
+import type { Later } from '../base/later.ts';
 import type { PeerAddress } from './transport.ts';
 
 /**
@@ -40,5 +41,7 @@ export interface Sockets {
    * Fails with a ListenError.
    */
   listen(address: PeerAddress, accept: (socket: Socket) => SocketEvents): Promise<Listener>;
+  /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
+  resolve(host: string): Later<readonly string[]>;
   connect(address: PeerAddress, events: SocketEvents): Socket;
 }

@@ -2,7 +2,9 @@
  * The real door to other nodes: TCP. Nothing is decided here, because `peer-transport.ts` is tested
  * over the simulated network as well, this file only over the real one.
  */
-import { createServer, type Socket as NetSocket, connect as netConnect } from 'node:net';
+import dns from 'node:dns';
+import { createServer, isIP, type Socket as NetSocket, connect as netConnect } from 'node:net';
+import type { Later } from '../base/later.ts';
 import { ListenError, ownPort } from '../runtime/listening.ts';
 import type { Log } from '../runtime/ports.ts';
 import { sharedReads, withSharedReads } from '../runtime/shared-reads.ts';
@@ -34,6 +36,16 @@ export class TcpSockets implements Sockets {
           port: typeof bound === 'object' && bound !== null ? bound.port : port,
           close: () => new Promise((closed) => server.close(() => closed())),
         });
+      });
+    });
+  }
+
+  resolve(host: string): Later<readonly string[]> {
+    if (isIP(host) !== 0) return [host];
+    return new Promise<readonly string[]>((resolve, reject) => {
+      dns.lookup(host, { all: true }, (error, found) => {
+        if (error) reject(error);
+        else resolve(found.map(({ address }) => address));
       });
     });
   }

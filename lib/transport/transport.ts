@@ -97,6 +97,8 @@ export interface Transport {
    */
   dial(address: PeerAddress): void;
   forget(address: PeerAddress): void;
+  /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
+  resolve(host: string): Later<readonly string[]>;
 
   /** Fails with a PeerError. */
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer>;

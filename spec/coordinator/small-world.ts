@@ -381,6 +381,7 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
     onDisconnected: () => undefined,
     onUnreachable: () => undefined,
     onOwnAddress: () => undefined,
+    resolve: (host) => [host],
   };
 }
 

@@ -21,6 +21,12 @@ import {
   encodeRequest,
   encodeState,
 } from '../../lib/membership/ballot-messages.ts';
+import {
+  decodeDiscoveryReply,
+  decodeDiscoveryRequest,
+  encodeDiscoveryReply,
+  encodeDiscoveryRequest,
+} from '../../lib/membership/discovery-messages.ts';
 import { IdentityError } from '../../lib/membership/identity.ts';
 import {
   decodeIntroduction,
@@ -152,6 +158,23 @@ export const memberTargets: readonly Target[] = [
     })),
     write: encodeJoin,
     read: decodeJoin,
+  }),
+  codec('discovery request', {
+    values: [true, false].map((isProposal) => ({ isProposal, address: { host: '::1', port: 1 } })),
+    write: encodeDiscoveryRequest,
+    read: decodeDiscoveryRequest,
+  }),
+  codec('discovery reply', {
+    values: [true, false].map((flag) => ({
+      isAvailable: flag,
+      contacts: ['', 'ab'.repeat(20)].map((id) => ({
+        id,
+        address: { host: 'n1', port: 16_379 },
+        isRequired: flag,
+      })),
+    })),
+    write: encodeDiscoveryReply,
+    read: decodeDiscoveryReply,
   }),
   codec('entry of a member', { values: many(4, entryOf), write: encodeEntry, read: decodeEntry }),
   codec<Message>('gossip', {

@@ -374,6 +374,9 @@ export class GossipNode implements Transport {
   }
 
   dial(): void {}
+  resolve(host: string): readonly string[] {
+    return [host];
+  }
   forget(): void {}
   onDisconnected(): void {}
   onUnreachable(): void {}

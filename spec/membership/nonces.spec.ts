@@ -19,6 +19,7 @@ class Pair {
       stop: async () => {},
       handle: (kind, handler) => own.set(kind, handler),
       dial: () => {},
+      resolve: (host) => [host],
       forget: () => {},
       call: (peer, kind, body) => {
         const answer = new Deferred<Buffer>();

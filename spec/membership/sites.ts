@@ -30,6 +30,7 @@ export const settings: RingSettings = {
 export interface SiteOptions {
   readonly seeds?: readonly string[];
   readonly bootstrap?: boolean;
+  readonly expectedNodes?: number;
   readonly given?: readonly string[];
   readonly settings?: Partial<RingSettings>;
   readonly facts?: Partial<MemberFacts>;
@@ -65,6 +66,17 @@ export class World {
 
   sites(...hosts: readonly string[]): readonly Site[] {
     return hosts.map((host) => new Site(this, host));
+  }
+
+  /** Separates `side` from the rest of `hosts`, replacing any earlier partition. */
+  partition(side: readonly string[], hosts: readonly string[]): void {
+    this.network.mendAll();
+    for (const other of hosts.filter((host) => !side.includes(host))) {
+      for (const host of side) {
+        this.network.cut(host, other);
+        this.network.cut(other, host);
+      }
+    }
   }
 
   /** Runs until all have a ring; fails if that takes long. */
@@ -164,6 +176,7 @@ export class Site {
       isGiven: (directive) => given.includes(directive),
       seeds: (options.seeds ?? []).map(addressOf),
       bootstrap: options.bootstrap ?? false,
+      expectedNodes: options.expectedNodes ?? 0,
       replace: options.replace ?? '',
       salvage: options.salvage ?? false,
       listenMs: 0,

@@ -95,6 +95,10 @@ export class ChaosTransport implements Transport {
     this.#inner.dial(address);
   }
 
+  resolve(host: string): ReturnType<Transport['resolve']> {
+    return this.#inner.resolve(host);
+  }
+
   forget(address: PeerAddress): void {
     this.#inner.forget(address);
   }

@@ -1,5 +1,6 @@
 /** The kinds of runs that a campaign may be limited to, and what a seed means in each. */
 import { simulateAmnesia } from './amnesia.ts';
+import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateLinear } from './linear.ts';
@@ -17,6 +18,7 @@ type LinearKind = 'linear' | `linear-${Trouble}`;
 /** Runs with plans of their own, in which each seed is another one. */
 const errands = {
   amnesia: simulateAmnesia,
+  bootstrap: simulateBootstrap,
   carts: simulateCarts,
   databases: simulateDatabases,
   overwrites: simulateOverwrites,

@@ -28,6 +28,14 @@ export const mutantRuns = 1000;
 
 export const mutants: readonly Mutant[] = [
   {
+    name: 'forgotten-proposal',
+    why: 'a founding member forgets the proposer of its ring when it restarts',
+    only: 'bootstrap',
+    edits: [
+      { file: 'lib/membership/founding.ts', find: "addressesOf(joining ?? '')", replace: '[]' },
+    ],
+  },
+  {
     name: 'V2',
     why: 'the epoch is not renewed when a commit fails',
     only: 'small',

@@ -133,6 +133,8 @@ class End implements Socket {
 
 export class SimNetwork {
   sentBytes = 0;
+  /** DNS: each name's answer for the machine that asks. Other hosts act as IP addresses. */
+  readonly dns = new Map<string, (asker: string) => readonly string[]>();
   readonly #timers: Timers;
   readonly #random: Random;
   readonly #loopback: boolean;
@@ -155,9 +157,12 @@ export class SimNetwork {
   /** The door of the processes that run on this machine. */
   sockets(host: string): Sockets {
     const machine = this.#machine(host);
+    const resolve = (name: string) => this.dns.get(name)?.(host) ?? [name];
     return {
       listen: async ({ host: bind, port }, accept) => this.#listen(machine, bind, port, accept),
-      connect: (address, events) => this.#connect(machine, address, events),
+      resolve,
+      connect: ({ host: name, port }, events) =>
+        this.#connect(machine, { host: resolve(name)[0] ?? name, port }, events),
     };
   }
 
