@@ -154,7 +154,7 @@ groups:
           description: The log has the error. Fix it and run BGSAVE again.
 
       - alert: RedynamoBackupStale
-        expr: time() - max by (job) (redynamo_rdb_last_save_timestamp_seconds) > 26 * 3600
+        expr: time() - max by (job) (redynamo_rdb_last_backup_timestamp_seconds) > 26 * 3600
         for: 15m
         labels: { severity: warning }
         annotations:

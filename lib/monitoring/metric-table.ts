@@ -377,9 +377,15 @@ export const metricGroups: readonly MetricGroup[] = [
       gauge('rdb_changes_since_last_save', 'Changes since the last successful dump.'),
       gauge(
         'rdb_last_save_time',
-        'Unix time of the last successful dump.',
+        'Unix time of the last successful dump, or of startup if this node never wrote one.',
         'rdb_last_save_timestamp_seconds',
       ),
+      gauge(
+        'rdb_last_backup_time',
+        'Unix time of the last successful dump, or 0 if this node never wrote one.',
+        'rdb_last_backup_timestamp_seconds',
+      ),
+      counter('rdb_saves', 'Dumps completed since startup.'),
       {
         name: 'rdb_last_save_success',
         type: 'gauge',

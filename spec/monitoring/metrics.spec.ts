@@ -44,7 +44,7 @@ const faults: Record<string, Record<string, string>> = {
   DiskLow: { disk_free_bytes: '1e8x30' },
   BackupFailed: { rdb_last_save_success: '0x30' },
   // promtool's clock starts at zero.
-  BackupStale: { rdb_last_save_timestamp_seconds: '-100000x30' },
+  BackupStale: { rdb_last_backup_timestamp_seconds: '-100000x30' },
   Saturated: { event_loop_busy_seconds_total: '0+59x30' },
   HeapLow: { heap_used_bytes: '1e12x30' },
   ConnectionsHigh: { connected_clients: '9500x30' },
