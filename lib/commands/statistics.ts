@@ -5,6 +5,7 @@
 import { nothing } from '../base/later.ts';
 import type { ErrorReply } from '../protocol/reply.ts';
 import { Durations } from './durations.ts';
+import { errorCodes } from './error-codes.ts';
 
 /** The counts of one command (`get`, `client|list`). */
 export class CommandCounters {
@@ -36,6 +37,12 @@ const bucketCount = 16;
 
 /** First words beyond this many are counted together: clients can make up words (Redis: 128). */
 const errorCodesMax = 128;
+
+/** Alerts depend on these codes, so they are counted separately even beyond `errorCodesMax`. */
+export const alertableErrors: readonly string[] = [
+  ...errorCodes.map(({ code }) => code),
+  ...['ERR', 'NOAUTH', 'NOPERM', 'WRONGPASS'],
+];
 
 export class Statistics {
   keyspaceHits = 0;
@@ -72,7 +79,7 @@ export class Statistics {
     const word = space < 0 ? reply.text : reply.text.slice(0, space);
     if (word === 'UNCERTAIN') this.onUncertain();
     const known = this.#errorsByCode.has(word) || this.#errorsByCode.size < errorCodesMax;
-    const code = known ? word : 'ERR';
+    const code = known || alertableErrors.includes(word) ? word : 'ERR';
     this.#errorsByCode.set(code, (this.#errorsByCode.get(code) ?? 0) + 1);
   }
 

@@ -2,8 +2,7 @@
  * Name, type, labels and help text of every metric. Both `/metrics` and the reference in the manual
  * are generated from this table. Every numeric INFO field needs a row; a test checks that.
  */
-import { errorCodes } from '../commands/error-codes.ts';
-import type { CommandCounters } from '../commands/statistics.ts';
+import { alertableErrors, type CommandCounters } from '../commands/statistics.ts';
 import type { StoreState } from '../storage/store.ts';
 import {
   counter,
@@ -33,14 +32,8 @@ const storageStates: Record<StoreState, true> = {
   fenced: true,
 };
 
-/** Exported from zero, because `increase()` misses the event that creates a series. */
-const alertableErrors = [
-  ...errorCodes.map(({ code }) => code),
-  'ERR',
-  'NOAUTH',
-  'NOPERM',
-  'WRONGPASS',
-];
+/** Scripts can return any text as an error, and `/metrics` is readable without a password. */
+const plainErrorCode = /^[\w-]{1,64}:?$/;
 
 export const metricGroups: readonly MetricGroup[] = [
   {
@@ -479,6 +472,11 @@ function isOk(field: string): Metric['collect'] {
 }
 
 function errorSeries({ errors }: NodeSnapshot): readonly Series[] {
-  const counts = new Map([...alertableErrors.map((code) => [code, 0] as const), ...errors]);
+  // Start from zero, because `increase()` misses the event that creates a series.
+  const counts = new Map(alertableErrors.map((code) => [code, 0]));
+  for (const [code, count] of errors) {
+    const label = plainErrorCode.test(code) ? code : 'other';
+    counts.set(label, (counts.get(label) ?? 0) + count);
+  }
   return [...counts].map(([code, count]) => [count, code]);
 }

@@ -145,6 +145,7 @@ describe('Prometheus metrics', () => {
       'command_rejected_calls_total{command="strlen"}': 1,
       'errors_total{code="ERR"}': 2,
       'errors_total{code="UNCERTAIN"}': 0,
+      'errors_total{code="other"}': 1,
       connections_received_total: 1,
       event_loop_delay_p99_seconds: Number(metrics['event_loop_delay_p99_ms']) / 1000,
     });

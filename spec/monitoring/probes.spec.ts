@@ -134,14 +134,12 @@ describe('HTTP probes', () => {
     await command(server, 'SET', 'key', 'value');
     await until('the key is counted', async () => (await scrape(server.http))['db0_keys'] === 1);
     peer.child.process.kill('SIGSTOP');
-    // DBSIZE does wait for the peer.
-    const blocked = command(server, 'DBSIZE');
-    const probed = Promise.all([statuses(server), scrape(server.http)]);
-    const first = await Promise.race([blocked.then(() => 'DBSIZE'), probed.then(() => 'probes')]);
+    // If the probes waited for the peer, this earlier write would time out before they return.
+    const write = command(server, 'SET', 'key', 'new value');
+    const codes = await statuses(server);
+    const metrics = await scrape(server.http);
     peer.child.process.kill('SIGCONT');
-    await blocked;
-    expect(first).to.equal('probes');
-    const [codes, metrics] = await probed;
+    expect(await write).to.equal('OK');
     expect(codes).to.deep.equal([200, 200, 200, 200]);
     expect(metrics).to.include({ db0_keys: 1 });
   });
