@@ -112,6 +112,7 @@ export const metricGroups: readonly MetricGroup[] = [
         collect: ({ heapLimitBytes }) => heapLimitBytes,
       },
       gauge('cache_used_bytes', 'Memory used by the record cache.'),
+      gauge('collection_cache_used_bytes', 'Estimated memory used by cached collections.'),
       {
         name: 'cache_limit_bytes',
         type: 'gauge',
@@ -367,7 +368,6 @@ export const metricGroups: readonly MetricGroup[] = [
     title: 'Backups',
     metrics: [
       gauge('rdb_bgsave_in_progress', '1 while a dump is being written.'),
-      gauge('rdb_changes_since_last_save', 'Changes since the last successful dump.'),
       gauge(
         'rdb_last_save_time',
         'Unix time of the last successful dump, or of startup if this node never wrote one.',
@@ -411,6 +411,7 @@ const constantFields = [
   'maxmemory',
   'loading',
   'async_loading',
+  'rdb_changes_since_last_save',
   'aof_enabled',
   'aof_rewrite_in_progress',
   'aof_rewrite_scheduled',
