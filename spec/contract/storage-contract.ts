@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { System } from '../../lib/runtime/ports.ts';
 import type { Cursor, Put, RowChange, Storage } from '../../lib/storage/storage.ts';
+import { SimFiles } from '../sim/sim-files.ts';
 
 export interface StorageRig {
   readonly storage: Storage;
@@ -220,12 +221,23 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await rig.run(files.read('new'))).to.equal(undefined);
     });
 
-    it('reserves room as often as it is asked', async () => {
+    it('reserves the requested space once, and again after it was freed', async () => {
       await rig.run(storage.open());
-      await rig.run(storage.files.reserve('room', 100_000));
-      await rig.run(storage.files.reserve('room', 100_000));
-      await rig.run(storage.files.remove('room'));
-      await rig.run(storage.files.reserve('room', 100_000));
+      const { files } = storage;
+      // The simulated disk counts reserved space without storing its contents.
+      const usedBytes = async (): Promise<number> =>
+        files instanceof SimFiles
+          ? files.bytes
+          : ((await rig.run(files.read('room')))?.length ?? 0);
+      const before = await usedBytes();
+      for (const free of ['remove', 'release'] as const) {
+        for (const bytes of [100_000, 100_000, 150_000]) {
+          await rig.run(files.reserve('room', bytes));
+          expect(await usedBytes()).to.equal(before + bytes);
+        }
+        await rig.run(files[free]('room'));
+        expect(await usedBytes(), free).to.equal(before);
+      }
     });
   });
 }

@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { root } from '../support/root.ts';
 import { brokenBuilds } from '../trials/faults/broken-builds.ts';
 import { Campaign } from './campaign.ts';
-import { simulateCarts } from './carts.ts';
 import { simulateSeed } from './kinds.ts';
 import { mutants } from './mutants.ts';
 import { type Plan, planOf } from './plan.ts';
@@ -23,7 +22,10 @@ const firstSeeds = new Map([
 ]);
 const quickMutants = mutants.filter(({ name }) => firstSeeds.has(name));
 
-/** Plans, made small by `--shrink --json`: a seed means something else when the plans change. */
+/**
+ * Plans reduced with `--shrink --json`. Their timing still depends on a seed, so they only add
+ * coverage. A fix is guarded by an explicit schedule, such as those in regressions.spec.ts.
+ */
 const regressions = JSON.parse(
   readFileSync(join(root, 'spec/sim/regressions.json'), 'utf8'),
 ) as readonly { readonly was: string; readonly plan: Plan }[];
@@ -55,20 +57,10 @@ describe('runs of the simulated ring', () => {
   }
 
   for (const { was, plan } of regressions) {
-    it(`keep what once broke: ${was}`, async () => {
+    it(`keep every invariant in the plan that once found: ${was}`, async () => {
       expectSound(await simulate(plan));
     });
   }
-
-  it('keep what once broke: a key stayed without its elements', async () => {
-    const { failures } = await simulateCarts(110);
-    expect(failures, 'npm run sim -- --only carts --seed 110').to.deep.equal([]);
-  });
-
-  it('keep what once broke: a key without elements was forgotten while an owner was away', async () => {
-    const { failures } = await simulateSeed(4_000_140, 'overwrites');
-    expect(failures, 'npm run sim -- --only overwrites --seed 4000140').to.deep.equal([]);
-  });
 
   it('are the same in two processes', async () => {
     const hashes: string[] = [];

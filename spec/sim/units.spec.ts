@@ -37,34 +37,6 @@ describe('a unit of work whose keys other nodes have lent', () => {
   });
 });
 
-describe('a unit of work whose keys get other owners while it waits for them', () => {
-  it('is not decided at the former owner, which drops their elements meanwhile', async () => {
-    const script = "return redis.call('HLEN', KEYS[1]) + redis.call('HLEN', KEYS[2])";
-    const hashes = Array.from({ length: 24 }, (_, at) => `hash ${at}`);
-    for (const seed of [38, 58, 108]) {
-      const ring = await new SimRing(seed, {
-        ...{ nodes: 4, machines: 5, directives: { partitions: '16' } },
-        network: { delayMs: (random) => random.below(40) },
-      }).found();
-      const filled = hashes.map((key) => ring.begin(0, ring.session(0), 'HSET', key, 'f', 1));
-      await ring.time.run(Promise.all(filled));
-      let untilMs = Number.POSITIVE_INFINITY;
-      void ring.join(4, ring.present).then(() => {
-        untilMs = ring.time.nowMs + 3000;
-      });
-      const answers = new Set<unknown>();
-      const asking = hashes.map(async (key, at) => {
-        const connection = ring.connect(0);
-        while (ring.time.nowMs < untilMs) {
-          answers.add(await connection.send('EVAL', script, 2, key, hashes[at ^ 1] ?? key));
-        }
-      });
-      await ring.time.run(Promise.all(asking));
-      expect([...answers], `seed ${seed}`).to.deep.equal([2]);
-    }
-  });
-});
-
 describe('a unit of work on strings while two of their three owners are down', () => {
   let ring: SimRing;
   let left: number;

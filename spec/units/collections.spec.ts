@@ -144,15 +144,18 @@ describe('elements of a key', () => {
   });
 
   it('stay with a unit while it needs room for others, however little there is', async () => {
-    const large = 'v'.repeat(20_000);
-    for (let round = 0; round < 200; round += 1) {
-      const names = [`new ${round}`, `newer ${round}`, `old ${round % 9}`];
-      const keys = names.map((name) => Buffer.from(name));
-      const fill = carts.unit(names, (unit) => {
-        for (const one of keys) unit.elements(0, one, 'hash').set('field', large);
-      });
-      await carts.rig.run(fill);
-    }
+    await carts.put({ a: '1' });
+    const { collections } = carts.rig.replica.elements;
+    const others = Object.keys(many(1000));
+    const work = carts.unit(['cart', ...others], (unit) => {
+      for (const name of others) unit.elements(0, Buffer.from(name), 'hash');
+      const isEvicted = collections.glance(placeOf('cart')) === undefined;
+      const cart = unit.elements(0, key, 'hash');
+      cart.set('b', '2');
+      return { isEvicted, size: cart.size };
+    });
+    expect(await carts.rig.run(work)).to.deep.equal({ isEvicted: true, size: 2 });
+    expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
   });
 
   it('of many keys are in memory together for a unit that needs them', async () => {
