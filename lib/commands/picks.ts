@@ -6,6 +6,7 @@ import { keyText } from '../units/unit.ts';
 import { int64Max, int64Min } from '../updates/integers.ts';
 import { argument, clampedInteger, integer64, isWord } from './arguments.ts';
 import { type Call, drawn } from './command.ts';
+import { listPaced } from './pacing.ts';
 
 /** Elements of one answer that may repeat: with their scores they take some 400 MB. */
 const picksMax = 2_000_000;
@@ -50,9 +51,14 @@ export function pickRepeating(picking: Picking, count: number): readonly Element
   if (count > picksMax) {
     throw new RedisError(`ERR value is out of range, at most ${picksMax} can be had at once`);
   }
-  return picked(picking, count, () =>
-    Array.from({ length: count }, () => elements.sample(1, random)[0] as Element),
-  );
+  return picked(picking, count, () => {
+    if (count <= elements.size) {
+      return Array.from({ length: count }, () => elements.sample(1, random)[0] as Element);
+    }
+    // Sampling may copy an element. Read each one once, so that repeated picks share its memory.
+    const all = listPaced(call, elements);
+    return Array.from({ length: count }, () => all[random.below(all.length)] as Element);
+  });
 }
 
 /** `count` different elements, or all there are. */

@@ -1,3 +1,4 @@
+import type { Later } from '../base/later.ts';
 import { Replies, type Reply } from '../protocol/reply.ts';
 import type { ClientSubscriptions } from '../pubsub/channels.ts';
 import type { Parcel, Recipient } from '../units/unit.ts';
@@ -28,6 +29,15 @@ export interface ClientWait {
   readonly on: 'key' | 'members' | 'look';
   /** It answers this instead of waiting on. */
   end(reply: Reply): void;
+}
+
+/** Sends a reply in parts. Only a command that overlaps no other may use it. */
+export interface ReplyStream {
+  /**
+   * Settles when the client has taken the part or has disconnected. The command returns the last
+   * part as its reply. If it fails instead, the connection is closed.
+   */
+  sendPart(part: Reply): Later<void>;
 }
 
 /**
@@ -61,6 +71,8 @@ export class Session implements Recipient {
   libraryVersion = '';
   /** skip: the next request is not answered; skipping: it is being run. */
   replies: 'on' | 'off' | 'skip' | 'skipping' = 'on';
+  /** Undefined if the session has no connection of its own. */
+  stream: ReplyStream | undefined;
   noEvict = false;
   noTouch = false;
   /** Run nothing more and close once the replies so far are sent (QUIT, CLIENT KILL of oneself). */

@@ -11,6 +11,9 @@
  *   bytes, text, status, error, verbatim   varint length | bytes
  *   array, set                         varint count | replies
  *   map, pairs, grouped                varint count | keys and values in turn
+ *   indexed                            as bytes; numbered from 0 in the order of appearance
+ *   repeated                           varint index of an earlier indexed value
+ *   oversized                          nothing
  *
  * Replies are nested at most `replyDepthMax` deep, so that no input can overflow the stack.
  */
@@ -21,6 +24,7 @@ import { brieflyFrom } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
 import { longMin } from '../base/long-turns.ts';
+import { RepeatedValues, repeatedBytesMin } from './repeated-values.ts';
 import {
   DecimalReply,
   DoubleReply,
@@ -29,12 +33,14 @@ import {
   MapReply,
   noReply,
   nullArray,
+  oversizedReply,
   PairsReply,
   type Reply,
   SetReply,
   SimpleString,
   Verbatim,
 } from './reply.ts';
+import { replyBytes } from './reply-size.ts';
 
 /** Only replies of scripts lie deeper than a few levels. */
 export const replyDepthMax = 128;
@@ -61,6 +67,10 @@ const codes = {
   pairs: 15,
   decimal: 16,
   grouped: 17,
+  /** Older members cannot decode this, and tell their client that the outcome is uncertain. */
+  oversized: 18,
+  indexed: 19,
+  repeated: 20,
 } as const;
 
 type KindOfReply = Extract<Reply, { readonly kind: string }>;
@@ -70,10 +80,14 @@ type Read = (reader: ByteReader, level: Level) => Reply;
 interface Level {
   readonly depth: number;
   readonly goesOn: () => void;
+  /** When writing: set if repeated values are replaced by references. */
+  readonly repeats: RepeatedValues | undefined;
+  /** When reading: the indexed values so far. */
+  readonly indexed: Buffer[];
 }
 
-function below({ depth, goesOn }: Level): Level {
-  return { depth: depth + 1, goesOn };
+function below({ depth, goesOn, repeats, indexed }: Level): Level {
+  return { depth: depth + 1, goesOn, repeats, indexed };
 }
 
 /** Readers, by code. */
@@ -96,13 +110,27 @@ const reads: readonly Read[] = [
   (reader, level) => new PairsReply(readEntries(reader, level)),
   (reader) => new DecimalReply(readDouble(reader)),
   (reader, level) => new GroupedReply(readEntries(reader, level)),
+  () => oversizedReply,
+  readIndexed,
+  readRepeated,
 ];
 
 const usualBytes = 256;
+/** Smaller replies are not searched for repeated values. */
+const searchedBytesMin = 1024 * 1024;
+/** Reserved memory costs nothing until it is written, but a Buffer has a maximum length. */
+const reservedBytesMax = 1024 ** 3;
 
-export function encodeReply(reply: Reply, goesOn: () => void = nothing): Buffer {
-  const writer = new ByteWriter(usualBytes);
-  write(writer, reply, { depth: 0, goesOn });
+/** `sharesValues` requires a receiver that knows the codes `indexed` and `repeated`. */
+export function encodeReply(
+  reply: Reply,
+  goesOn: () => void = nothing,
+  sharesValues = false,
+): Buffer {
+  const bytes = replyBytes(reply);
+  const writer = new ByteWriter(usualBytes + Math.min(bytes, reservedBytesMax));
+  const repeats = sharesValues && bytes >= searchedBytesMin ? new RepeatedValues() : undefined;
+  write(writer, reply, { depth: 0, goesOn, repeats, indexed: [] });
   return writer.done();
 }
 
@@ -116,7 +144,7 @@ export function decodeReply(source: Buffer): Reply {
 
 /** As `decodeReply`, for a reply that something follows. */
 export function readReply(reader: ByteReader, goesOn: () => void = nothing): Reply {
-  return read(reader, { depth: 0, goesOn });
+  return read(reader, { depth: 0, goesOn, repeats: undefined, indexed: [] });
 }
 
 function write(writer: ByteWriter, reply: Reply, level: Level): void {
@@ -127,7 +155,7 @@ function write(writer: ByteWriter, reply: Reply, level: Level): void {
   else if (typeof reply === 'bigint') {
     writer.byte(codes.bigint).fill(8, (target, at) => target.writeBigInt64BE(reply, at));
   } else if (typeof reply === 'string') writeText(writer.byte(codes.text), reply);
-  else if (Buffer.isBuffer(reply)) writer.byte(codes.bytes).text(reply);
+  else if (Buffer.isBuffer(reply)) writeBulk(writer, reply, level);
   else if ('kind' in reply) writeKind(writer, reply, level);
   else writeReplies(writer.byte(codes.array), reply, level);
 }
@@ -138,14 +166,15 @@ function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
       writer.byte(codes.nullArray);
       break;
     case 'none':
-      writer.byte(codes.none);
+    case 'oversized':
+      writer.byte(codes[reply.kind]);
       break;
     case 'double':
     case 'decimal':
       writeDouble(writer.byte(codes[reply.kind]), reply.value);
       break;
     case 'bulk':
-      writer.byte(codes.bytes).text(brieflyFrom(reply.text));
+      writeBulk(writer, reply.text, level);
       break;
     case 'simple':
     case 'error':
@@ -163,11 +192,26 @@ function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
     case 'prepared':
       write(writer, reply.reply, level);
       break;
+    case 'packed':
+      writer.bytes(reply.encoded);
+      break;
+    case 'header':
+      throw new AssertionFailure('a streamed reply is never forwarded');
     case 'push':
     case 'replies':
       throw new AssertionFailure('a command that subscribes runs where its client is');
     default:
       reply satisfies never;
+  }
+}
+
+function writeBulk(writer: ByteWriter, value: Buffer | string, { repeats }: Level): void {
+  const isIndexed = repeats !== undefined && value.length >= repeatedBytesMin;
+  const index = isIndexed ? repeats.indexOrAdd(value) : undefined;
+  if (index !== undefined) writer.byte(codes.repeated).varint(index);
+  else {
+    writer.byte(isIndexed ? codes.indexed : codes.bytes);
+    writer.text(typeof value === 'string' ? brieflyFrom(value) : value);
   }
 }
 
@@ -212,6 +256,18 @@ function readDouble(reader: ByteReader): number {
 
 function readBytes(reader: ByteReader): Buffer {
   return reader.bytes(reader.varint());
+}
+
+function readIndexed(reader: ByteReader, { indexed }: Level): Buffer {
+  const value = readBytes(reader);
+  indexed.push(value);
+  return value;
+}
+
+function readRepeated(reader: ByteReader, { indexed }: Level): Buffer {
+  const value = indexed[reader.varint()];
+  if (value === undefined) throw reader.error('refers to a value that it does not contain');
+  return value;
 }
 
 function readText(reader: ByteReader): string {

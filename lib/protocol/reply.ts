@@ -33,6 +33,9 @@ export type Reply =
   | PushReply
   | Replies
   | Prepared
+  | AggregateHeader
+  | PackedReply
+  | OversizedReply
   | readonly Reply[];
 
 /** Bytes as text with one character for each, which is how elements have their names and values. */
@@ -209,3 +212,41 @@ export class NoReply {
   }
 }
 export const noReply = new NoReply();
+
+/** The start of an aggregate whose items are written separately. A map counts its entries. */
+export class AggregateHeader {
+  readonly type: 'array' | 'set' | 'push' | 'map';
+  readonly count: number;
+  constructor(type: AggregateHeader['type'], count: number) {
+    this.type = type;
+    this.count = count;
+  }
+  get kind(): 'header' {
+    return 'header';
+  }
+}
+
+/** A reply in the format of `reply-codec.ts`, which needs no object per item. */
+export class PackedReply {
+  readonly encoded: Buffer;
+  /** The size of the original reply, as `reply-size.ts` measures it. */
+  readonly replyBytes: number;
+  constructor(encoded: Buffer, replyBytes: number) {
+    this.encoded = encoded;
+    this.replyBytes = replyBytes;
+  }
+  get kind(): 'packed' {
+    return 'packed';
+  }
+}
+
+/**
+ * Replaces a reply that exceeded the hard output limit while it was being built. The command has
+ * run. As in Redis, the client is disconnected instead of receiving a reply.
+ */
+export class OversizedReply {
+  get kind(): 'oversized' {
+    return 'oversized';
+  }
+}
+export const oversizedReply = new OversizedReply();

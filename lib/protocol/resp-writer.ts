@@ -6,6 +6,9 @@
  * All writers of a server fill the same pages, one behind the other. Replies that one connection
  * gets in one turn lie side by side, so they leave as one chunk, in one socket write; ten thousand
  * idle connections hold nothing; and nothing is allocated per reply.
+ *
+ * A large aggregate is not encoded by `write`. It joins a backlog, which `take` encodes one portion
+ * at a time. Its borrowed views are copied, but Buffers that own their memory must not change.
  */
 import {
   borrowedBytesMax,
@@ -20,7 +23,10 @@ import {
 import { decimalText, doubleText } from '../base/double-text.ts';
 import { nothing } from '../base/later.ts';
 import { longMin } from '../base/long-turns.ts';
-import { Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
+import { type AggregateHeader, Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
+import { Backlog, BackloggedReply } from './reply-backlog.ts';
+import { decodeReply } from './reply-codec.ts';
+import { itemCount, replyBytes } from './reply-size.ts';
 
 export type Protocol = 2 | 3;
 
@@ -33,6 +39,12 @@ const pagedBulkBytesMax = 16 * 1024;
 const joinedBytesMax = 4 * 1024;
 /** Mark, 20 characters of a 64-bit integer, CRLF, and some. */
 const headerBytesMax = 32;
+/** Larger aggregates go to the backlog. */
+const eagerBytesMax = 4 * 1024 * 1024;
+/** How much of the backlog one call of `take` encodes. */
+const portionBytes = 1024 * 1024;
+/** Below this average item size, the encoded reply is smaller than the objects it is made of. */
+const backloggedItemBytesMin = 64;
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -47,6 +59,7 @@ const pushMark = 0x3e;
 const mapMark = 0x25;
 const verbatimMark = 0x3d;
 const doubleMark = 0x2c;
+const aggregateMarks = { array: arrayMark, set: setMark, push: pushMark, map: mapMark } as const;
 
 const crlf = '\r\n';
 const okBytes = Buffer.from('+OK\r\n');
@@ -82,6 +95,10 @@ export class ReplyWriter {
   #page: Buffer = emptyBytes;
   #start = 0;
   #end = 0;
+  /** Output that precedes #chunks. Undefined unless a large reply is pending. */
+  #backlog: Backlog | undefined;
+  /** Set once an `oversizedReply` was written. The output has a gap and must not be sent. */
+  hasOverflowed = false;
 
   constructor(pages: OutputPages) {
     this.#pages = pages;
@@ -89,23 +106,66 @@ export class ReplyWriter {
 
   /** Bytes written and not yet taken. */
   get bytes(): number {
-    return this.#chunkBytes + this.#end - this.#start;
+    return (this.#backlog?.bytes ?? 0) + this.#chunkBytes + this.#end - this.#start;
+  }
+
+  /** True if `take` would return only the next portion of the output. */
+  get hasBacklog(): boolean {
+    return this.#backlog !== undefined;
   }
 
   write(reply: Reply, protocol: Protocol): void {
+    if (reply !== ok && isLarge(reply)) {
+      this.#defer(new BackloggedReply(reply, protocol, this.#pages.goesOn));
+    } else this.#writeNow(reply, protocol);
+  }
+
+  #writeNow(reply: Reply, protocol: Protocol): void {
     this.#open();
     this.#encode(reply, protocol);
     this.#end = this.#pages.at;
   }
 
-  /** Adds bytes that another writer of the same pages has encoded, without a copy. */
-  append(chunks: readonly Buffer[]): void {
+  #defer(part: Buffer | BackloggedReply): void {
+    this.#backlog ??= new Backlog();
+    for (const chunk of this.#takeChunks()) this.#backlog.push(chunk);
+    this.#backlog.push(part);
+  }
+
+  /** Moves the output of another writer of the same pages to the end of this one. */
+  append(other: ReplyWriter): void {
+    this.hasOverflowed ||= other.hasOverflowed;
+    const backlog = other.#backlog;
+    other.#backlog = undefined;
+    for (let part = backlog?.shift(); part; part = backlog?.shift()) this.#defer(part);
+    const chunks = other.#takeChunks();
     this.#close();
     for (const chunk of chunks) this.#pushChunk(chunk);
   }
 
-  /** Returns everything written, in order, and empties the writer. */
+  /** Removes and returns the next portion of the backlog, or all output if there is no backlog. */
   take(): Buffer[] {
+    const backlog = this.#backlog;
+    if (backlog === undefined) return this.#takeChunks();
+    const portion = new ReplyWriter(this.#pages);
+    while (backlog.bytes > 0 && portion.bytes < portionBytes) {
+      const part = backlog.shift();
+      if (part instanceof BackloggedReply) {
+        while (part.length > 0 && portion.bytes < portionBytes) {
+          portion.#writeNow(part.next(), part.protocol);
+        }
+        if (part.length > 0) backlog.unshift(part);
+      } else if (part !== undefined) {
+        portion.#close();
+        portion.#pushChunk(part);
+      }
+    }
+    if (backlog.bytes === 0) this.#backlog = undefined;
+    this.hasOverflowed ||= portion.hasOverflowed;
+    return portion.#takeChunks();
+  }
+
+  #takeChunks(): Buffer[] {
     this.#close();
     if (this.#chunks.length > 1) this.#join();
     const chunks = this.#chunks;
@@ -161,7 +221,7 @@ export class ReplyWriter {
     else if (typeof reply === 'bigint') this.#line(integerMark, String(reply));
     else if (typeof reply === 'boolean') this.#boolean(reply, protocol);
     else if ('kind' in reply) this.#encodeKind(reply, protocol);
-    else this.#items(arrayMark, reply, protocol);
+    else this.#items('array', reply, protocol);
   }
 
   #encodeKind(reply: KindOfReply, protocol: Protocol): void {
@@ -183,18 +243,16 @@ export class ReplyWriter {
         this.#map(reply, protocol);
         break;
       case 'pairs':
-        if (modern) this.#items(arrayMark, reply.entries, protocol);
+        if (modern) this.#items('array', reply.entries, protocol);
         else this.#map(reply, protocol);
         break;
       case 'grouped':
         if (modern) this.#map(reply, protocol);
-        else this.#items(arrayMark, reply.entries, protocol);
+        else this.#items('array', reply.entries, protocol);
         break;
       case 'set':
-        this.#items(modern ? setMark : arrayMark, reply.items, protocol);
-        break;
       case 'push':
-        this.#items(modern ? pushMark : arrayMark, reply.items, protocol);
+        this.#items(reply.kind, reply.items, protocol);
         break;
       case 'replies':
         for (const one of reply.replies) this.#encode(one, protocol);
@@ -208,6 +266,15 @@ export class ReplyWriter {
         break;
       case 'decimal':
         this.#double(decimalText(reply.value), protocol);
+        break;
+      case 'header':
+        this.#aggregateHeader(reply.type, reply.count, protocol);
+        break;
+      case 'packed':
+        this.#encode(decodeReply(reply.encoded), protocol);
+        break;
+      case 'oversized':
+        this.hasOverflowed = true;
         break;
       case 'none':
         break;
@@ -229,8 +296,13 @@ export class ReplyWriter {
     else this.#header(integerMark, Number(reply));
   }
 
-  #items(mark: number, items: readonly Reply[], protocol: Protocol): void {
-    this.#header(mark, items.length);
+  #aggregateHeader(type: AggregateHeader['type'], count: number, protocol: Protocol): void {
+    if (protocol === 3) this.#header(aggregateMarks[type], count);
+    else this.#header(arrayMark, type === 'map' ? 2 * count : count);
+  }
+
+  #items(type: AggregateHeader['type'], items: readonly Reply[], protocol: Protocol): void {
+    this.#aggregateHeader(type, items.length, protocol);
     const isLong = items.length >= longMin;
     for (const item of items) {
       if (isLong) this.#pages.goesOn();
@@ -240,8 +312,7 @@ export class ReplyWriter {
 
   #map({ entries }: Pick<MapReply, 'entries'>, protocol: Protocol): void {
     const count = entries.length;
-    if (protocol === 3) this.#header(mapMark, count);
-    else this.#header(arrayMark, 2 * count);
+    this.#aggregateHeader('map', count, protocol);
     for (const [key, value] of entries) {
       if (count >= longMin) this.#pages.goesOn();
       this.#encode(key, protocol);
@@ -354,12 +425,19 @@ export class ReplyWriter {
   }
 }
 
+function isLarge(reply: Reply): boolean {
+  const count = itemCount(reply);
+  return count > 0 && replyBytes(reply) > Math.max(eagerBytesMax, count * backloggedItemBytesMin);
+}
+
 /** For replies that are encoded apart from those of connections. */
 const apart = new OutputPages();
 
 function encodeWhole(reply: Reply, protocol: Protocol): Buffer {
   const writer = new ReplyWriter(apart);
   writer.write(reply, protocol);
-  const [only = emptyBytes, ...more] = writer.take();
+  const chunks = writer.take();
+  while (writer.bytes > 0) chunks.push(...writer.take());
+  const [only = emptyBytes, ...more] = chunks;
   return more.length === 0 ? only : Buffer.concat([only, ...more]);
 }

@@ -3,10 +3,12 @@
  * as soon as they are ready, many in one system call; how much may wait is limited.
  */
 import type { Socket } from 'node:net';
+import { Deferred } from '../base/later.ts';
+import type { OutputLimit } from '../commands/output-limit.ts';
 import type { Session } from '../commands/session.ts';
 import type { OutputPages } from '../protocol/resp-writer.ts';
 import type { ClientRegistry } from './client-registry.ts';
-import { type OutputLimit, outputPauseBytes, strangerOutputPauseBytes, stuckMs } from './limits.ts';
+import { outputPauseBytes, strangerOutputPauseBytes, stuckMs } from './limits.ts';
 import { ReplyQueue } from './reply-queue.ts';
 
 export class ClientOutput {
@@ -18,6 +20,7 @@ export class ClientOutput {
   #stuckSinceMs = 0;
   /** So many of what was taken for the client are delivered once these places are answered. */
   #delivering = { count: 0, places: 0 };
+  #drained: Deferred<void> | undefined;
 
   constructor(socket: Socket, registry: ClientRegistry, pages: OutputPages) {
     this.#socket = socket;
@@ -36,11 +39,45 @@ export class ClientOutput {
     return this.bytes > (authenticated ? outputPauseBytes : strangerOutputPauseBytes);
   }
 
-  /** Sends what is ready in one system call, whatever the number of chunks. */
-  flush(): void {
-    if (this.replies.readyBytes === 0) return;
+  /** True while a streamed reply waits for the client to read. */
+  get isAwaitingClient(): boolean {
+    return this.#drained !== undefined;
+  }
+
+  /** Settles when the socket has taken the output that is ready, or the connection has closed. */
+  drained(): PromiseLike<void> {
+    this.#drained ??= new Deferred();
+    return this.#drained;
+  }
+
+  /** Resumes the command that waits for `drained`, if any. */
+  resumeStream(): void {
+    const drained = this.#drained;
+    this.#drained = undefined;
+    drained?.settle();
+  }
+
+  /**
+   * Sends what is ready, or the next portion of a large reply if the socket has room. Returns true
+   * if the caller has to flush again without waiting for a `drain` event.
+   */
+  flush(): boolean {
+    const { replies } = this;
+    const socket = this.#socket;
+    if (replies.hasBacklog) {
+      if (!socket.writableNeedDrain) this.#write();
+      return !socket.writableNeedDrain;
+    }
+    if (replies.readyBytes > 0) this.#write();
+    if (this.#drained !== undefined && !socket.writableNeedDrain) this.resumeStream();
+    return false;
+  }
+
+  /** Uses one system call, whatever the number of chunks. */
+  #write(): void {
     const socket = this.#socket;
     const chunks = this.replies.take();
+    if (this.replies.hasOverflowed) return;
     if (chunks.length > 1) socket.cork();
     for (const chunk of chunks) {
       this.#registry.bytesWritten += chunk.length;
@@ -69,7 +106,7 @@ export class ClientOutput {
 
   /** Whether the client has to be cut off, because it leaves more than the hard limit. */
   isAboveHard({ hardBytes }: OutputLimit): boolean {
-    return this.bytes > hardBytes;
+    return this.bytes > hardBytes || this.replies.hasOverflowed;
   }
 
   /** The same for the soft limit and its time. Call it again and again. */
@@ -82,7 +119,7 @@ export class ClientOutput {
   /** Whether the client reads nothing of its last replies; one that reads slowly gets them. */
   isStuck(nowMs: number): boolean {
     const { bytes } = this;
-    if (bytes === this.#stuckBytes && this.replies.placesCount === 0) {
+    if (bytes === this.#stuckBytes && (this.replies.placesCount === 0 || this.isAwaitingClient)) {
       return nowMs - this.#stuckSinceMs > stuckMs;
     }
     this.#stuckBytes = bytes;

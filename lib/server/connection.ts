@@ -17,24 +17,25 @@
  */
 import type { Socket } from 'node:net';
 import { isBytes } from '../base/bytes.ts';
-import { isExpected, isLater, tell } from '../base/later.ts';
+import { isExpected, isLater, type Later, tell } from '../base/later.ts';
 import { isWord, ownAll } from '../commands/arguments.ts';
 import type { CommandEntry } from '../commands/command-index.ts';
 import type { Dispatch } from '../commands/dispatch.ts';
+import type { OutputLimit } from '../commands/output-limit.ts';
 import type { Client, ClientUse } from '../commands/ports.ts';
-import type { Session } from '../commands/session.ts';
+import type { ReplyStream, Session } from '../commands/session.ts';
 import { isSubscribed } from '../commands/subscribed.ts';
 import { ErrorReply, nullArray, type Reply } from '../protocol/reply.ts';
 import { type Request, RequestReader } from '../protocol/resp-reader.ts';
 import type { OutputPages } from '../protocol/resp-writer.ts';
 import type { System } from '../runtime/ports.ts';
+import { ByteWindow } from './byte-window.ts';
 import { ClientOutput } from './client-output.ts';
 import type { ClientRegistry } from './client-registry.ts';
 import {
   authenticationMs,
   type ClientLimits,
   inputPauseBytes,
-  type OutputLimit,
   requestsAheadMax,
   requestsPerTurnMax,
   turnMs,
@@ -62,7 +63,7 @@ export interface Surroundings {
   broken(error: unknown): void;
 }
 
-export class Connection implements Client, TurnTaker, Awaiting {
+export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   readonly session: Session;
   /** Set by `wake`: `turn` is going to be called. */
   isWoken = false;
@@ -72,6 +73,9 @@ export class Connection implements Client, TurnTaker, Awaiting {
   readonly #output: ClientOutput;
   readonly #replies: ReplyQueue;
   readonly #window = new PipelineWindow<Place>();
+  readonly #byteWindow = new ByteWindow();
+  /** Part of a reply has been sent. Nothing else may be written until it is complete. */
+  #isStreaming = false;
   #state: 'open' | 'ending' | 'closed' = 'open';
   /** A copy of a request that was read and must wait for the replies before it. */
   #held: Request | undefined;
@@ -95,6 +99,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
     this.#socket = socket;
     this.session = session;
     session.parcels = [];
+    session.stream = this;
     this.#reader = new RequestReader(around.limits.bulkBytesMax);
     this.#output = new ClientOutput(socket, around.registry, around.pages);
     this.#replies = this.#output.replies;
@@ -107,7 +112,8 @@ export class Connection implements Client, TurnTaker, Awaiting {
     this.#socket
       .on('data', (chunk: Buffer) => this.#receive(chunk))
       .on('end', () => this.#receiveEnd())
-      .on('drain', () => this.turn())
+      // A fast reader of a large reply must not keep the event loop from other clients.
+      .on('drain', () => (this.#replies.hasBacklog ? this.#around.wake(this) : this.turn()))
       .on('error', ({ message }) => log.verbose('client connection failed', this.#facts(message)))
       .on('close', () => this.#close());
   }
@@ -125,7 +131,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
   /** Sends it at once, but not before the reply that the client is subscribed. */
   push(message: Reply): void {
     if (this.#state !== 'open') return;
-    if (this.session.subscriptions?.isOpening === true) {
+    if (this.#isStreaming || this.session.subscriptions?.isOpening === true) {
       this.pushBehind(message);
       return;
     }
@@ -138,6 +144,14 @@ export class Connection implements Client, TurnTaker, Awaiting {
     if (this.#isStarting) this.#behind.push(message);
     else this.#replies.add(message, this.session.protocol);
     this.#around.wake(this);
+  }
+
+  sendPart(part: Reply): Later<void> {
+    if (this.#state === 'closed') return undefined;
+    this.#isStreaming = true;
+    this.#replies.push(part, this.session.protocol);
+    this.#around.wake(this);
+    return this.#output.drained();
   }
 
   kill(when: 'now' | 'after-replies'): void {
@@ -173,7 +187,8 @@ export class Connection implements Client, TurnTaker, Awaiting {
     }
     const endedAtMs = this.session.turnAtMs;
     this.session.turnAtMs = 0;
-    if (this.#replies.readyBytes > 0 || this.#state === 'ending') this.#around.wake(this);
+    const hasOutput = this.#replies.readyBytes > 0 || this.#replies.hasOverflowed;
+    if (hasOutput || this.#state === 'ending') this.#around.wake(this);
     else if (this.#replies.placesCount > 0) this.#around.expectReplies();
     this.#steerReading();
     return endedAtMs;
@@ -207,7 +222,8 @@ export class Connection implements Client, TurnTaker, Awaiting {
   /** The client waits for an answer, or for messages. */
   #isWaiting(): boolean {
     const { session } = this;
-    return this.#replies.placesCount > 0 || isSubscribed(session) || session.isMonitor;
+    const awaitsReply = this.#replies.placesCount > 0 && !this.#output.isAwaitingClient;
+    return awaitsReply || isSubscribed(session) || session.isMonitor;
   }
 
   #outputLimit(): OutputLimit {
@@ -275,6 +291,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
 
   #hasRoom(): boolean {
     if (this.#state !== 'open' || !this.#window.hasRoom(this.#replies.placesCount)) return false;
+    if (!this.#byteWindow.hasRoom() || this.#replies.hasOverflowed) return false;
     const output = this.#output;
     return !output.isUntaken(this.session.authenticated) || output.bytes <= this.#pipelineBytes();
   }
@@ -309,7 +326,7 @@ export class Connection implements Client, TurnTaker, Awaiting {
     this.#isStarting = false;
     if (!isBytes(reply) && isLater(reply)) {
       const mayOverlap = isExpected(reply) || dispatch.overlaps(this.session, request, command);
-      this.#expect(reply, mayOverlap !== true);
+      this.#expect(reply, mayOverlap !== true, request, command);
     } else this.#replies.add(reply, this.session.protocol);
     if (this.#behind.length > 0) for (const one of this.#behind.splice(0)) this.pushBehind(one);
     if (this.session.closing) this.#finish();
@@ -339,9 +356,15 @@ export class Connection implements Client, TurnTaker, Awaiting {
     return undefined;
   }
 
-  #expect(later: PromiseLike<Reply>, alone: boolean): void {
+  #expect(
+    later: PromiseLike<Reply>,
+    alone: boolean,
+    request: Request,
+    command: CommandEntry | undefined,
+  ): void {
     const place = this.#replies.reserve(this);
     this.#window.began(place, this.#replies.placesCount, this.session.turnAtMs);
+    this.#byteWindow.reserve(place, command, request);
     this.#alone = alone;
     tell(later, place);
   }
@@ -353,8 +376,13 @@ export class Connection implements Client, TurnTaker, Awaiting {
       this.#cut('its request may have happened or not');
       return;
     }
+    if (this.#isStreaming && reply instanceof ErrorReply) {
+      this.#cut(`its command failed after part of the reply was sent: ${reply.text}`);
+      return;
+    }
+    this.#isStreaming = false;
     try {
-      this.#replies.fill(place, reply, this.session.protocol);
+      this.#byteWindow.release(place, this.#replies.fill(place, reply, this.session.protocol));
     } catch (error) {
       this.broken(error);
     }
@@ -369,12 +397,13 @@ export class Connection implements Client, TurnTaker, Awaiting {
   #flush(): void {
     if (this.#isBlocked()) this.#replies.letPass();
     this.#isUsed ||= this.#replies.readyBytes > 0;
-    this.#output.flush();
+    if (this.#output.flush()) this.#around.wake(this);
     this.#output.confirmDelivered(this.session);
     if (this.#output.isAboveHard(this.#outputLimit())) {
       this.#cutForOutput('its replies passed client-output-buffer-limit');
     } else if (this.#state === 'ending' && this.#replies.placesCount === 0) {
-      if (!this.#socket.writableEnded) this.#socket.end(() => this.#close());
+      const isSent = this.#replies.readyBytes === 0;
+      if (isSent && !this.#socket.writableEnded) this.#socket.end(() => this.#close());
     }
   }
 
@@ -423,6 +452,8 @@ export class Connection implements Client, TurnTaker, Awaiting {
     this.#held = undefined;
     this.#socket.destroy();
     this.session.leave();
+    this.session.stream = undefined;
+    this.#output.resumeStream();
     this.#around.closed(this);
   }
 

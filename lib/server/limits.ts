@@ -3,6 +3,7 @@
  * because with Redis' defaults one slow reader, or one client without a password, can fill the
  * memory.
  */
+import { noLimit, type OutputLimit, outputLimit } from '../commands/output-limit.ts';
 import type { Settings } from '../commands/ports.ts';
 
 /** How many requests a connection may start in one turn of the event loop. */
@@ -31,6 +32,10 @@ export const firstPlaces = 100;
 export const promptMs = 250;
 /** Where that takes longer, half as many: `request-timeout-ms` is 5 s, and other clients come. */
 export const leisurelyMs = 1000;
+/** The arguments and expected replies of a connection's unanswered requests. See `ByteWindow`. */
+export const inFlightBytesMax = 16 * 1024 * 1024;
+/** The assumed size of a read command's reply until the connection has seen some. */
+export const firstReplyEstimateBytes = 1024 * 1024;
 /** How much input may wait behind a request that waits for its turn. */
 export const inputPauseBytes = 256 * 1024;
 
@@ -42,20 +47,6 @@ export const stuckMs = 10_000;
 export const sweepPeriodMs = 1000;
 /** A process that has not looked for so long has stood still. */
 export const standstillMs = 2 * sweepPeriodMs;
-
-/** Bytes that wait for a client. Infinity: no limit. */
-export interface OutputLimit {
-  readonly hardBytes: number;
-  readonly softBytes: number;
-  /** How long the soft limit may be exceeded. */
-  readonly softMs: number;
-}
-
-const noLimit: OutputLimit = {
-  hardBytes: Number.POSITIVE_INFINITY,
-  softBytes: Number.POSITIVE_INFINITY,
-  softMs: 0,
-};
 
 /** The limits set by directives, as numbers; always the current values. */
 export class ClientLimits {
@@ -84,28 +75,9 @@ export class ClientLimits {
   #read(settings: Settings): void {
     this.bulkBytesMax = settings.number('proto-max-bulk-len');
     this.queryBytesMax = settings.number('client-query-buffer-limit');
-    const words = settings.text('client-output-buffer-limit').split(' ');
-    this.normalOutput = outputLimit(words, 'normal');
-    this.subscriberOutput = outputLimit(words, 'pubsub');
-    this.idleMs = orNone(settings.text('timeout')) * 1000;
+    this.normalOutput = outputLimit(settings, 'normal');
+    this.subscriberOutput = outputLimit(settings, 'pubsub');
+    this.idleMs = settings.number('timeout') * 1000 || Number.POSITIVE_INFINITY;
     this.closesOnUncertain = settings.number('close-on-uncertain') === 1;
   }
-}
-
-/** The words are class, hard limit, soft limit and seconds, again and again. */
-function outputLimit(words: readonly string[], clientClass: string): OutputLimit {
-  const at = words.indexOf(clientClass);
-  if (at < 0) return noLimit;
-  const [hard, soft, seconds] = words.slice(at + 1);
-  return {
-    hardBytes: orNone(hard),
-    softBytes: orNone(soft),
-    softMs: Number(seconds) * 1000,
-  };
-}
-
-/** In redis.conf 0 means no limit. */
-function orNone(text: string | undefined): number {
-  const value = Number(text);
-  return value > 0 ? value : Number.POSITIVE_INFINITY;
 }

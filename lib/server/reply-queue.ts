@@ -9,6 +9,7 @@ import Denque from 'denque';
 import type { Listener } from '../base/later.ts';
 import type { Reply } from '../protocol/reply.ts';
 import { type OutputPages, type Protocol, ReplyWriter } from '../protocol/resp-writer.ts';
+import type { ReplyEstimate } from './byte-window.ts';
 
 /** The connection that the replies belong to. */
 export interface Awaiting {
@@ -21,6 +22,9 @@ export interface Awaiting {
 /** A pending reply, and the encoded replies right behind it. */
 export class Place implements Listener<Reply> {
   ready = false;
+  /** See `ByteWindow`. */
+  reservedBytes = 0;
+  estimate: ReplyEstimate | undefined;
   own: ReplyWriter | undefined;
   behind: ReplyWriter | undefined;
   readonly #whose: Awaiting;
@@ -64,6 +68,15 @@ export class ReplyQueue {
     return this.#output.bytes;
   }
 
+  /** See `ReplyWriter`. */
+  get hasBacklog(): boolean {
+    return this.#output.hasBacklog;
+  }
+
+  get hasOverflowed(): boolean {
+    return this.#output.hasOverflowed;
+  }
+
   /** Bytes that are encoded but behind an open place. */
   get waitingBytes(): number {
     return this.#waitingBytes;
@@ -101,8 +114,9 @@ export class ReplyQueue {
     return place;
   }
 
-  /** Fills a place with its reply, once. */
-  fill(place: Place, reply: Reply, protocol: Protocol): void {
+  /** Fills a place with its reply, once. Returns the size of the reply. */
+  fill(place: Place, reply: Reply, protocol: Protocol): number {
+    const before = this.readyBytes + this.#waitingBytes;
     place.ready = true;
     if (this.#places.peekFront() === place) {
       this.#output.write(reply, protocol);
@@ -111,6 +125,7 @@ export class ReplyQueue {
       place.own = new ReplyWriter(this.#pages);
       this.#writeWaiting(place.own, reply, protocol);
     }
+    return this.readyBytes + this.#waitingBytes - before;
   }
 
   /** Returns the output that can be sent now. */
@@ -129,7 +144,7 @@ export class ReplyQueue {
   #release(writer: ReplyWriter | undefined): void {
     if (writer === undefined) return;
     this.#waitingBytes -= writer.bytes;
-    this.#output.append(writer.take());
+    this.#output.append(writer);
   }
 
   #writeWaiting(writer: ReplyWriter, reply: Reply, protocol: Protocol): void {

@@ -65,6 +65,8 @@ function draftIfLast({ draft, before, record }: Change): Draft | undefined {
 
 /** Up to so many keys are searched one by one; more get a Map. */
 const fewKeys = 4;
+/** Copying a shorter value again is cheaper than remembering its copy. */
+const sharedCopyBytesMin = 1024;
 const noFlushes: ReadonlyMap<number, Stamp> = new Map();
 const noDrafts: readonly Draft[] = [];
 const noneTaken: readonly Taken[] = [];
@@ -95,6 +97,8 @@ export class UnitView implements Coordinator, UnitChanges {
   #changes: Change[] = [];
   #taking: Taken | undefined;
   #patched: PatchedValues | undefined;
+  /** The latest copy of each key's value, shared by repeated reads. */
+  #copies: Map<Draft, Buffer> | undefined;
 
   /** `drafts`: the keys that it is known to need. */
   constructor(ground: Ground, open: OpenDraft, drafts: Draft[], unit: Pick<Unit, 'once'>) {
@@ -183,7 +187,17 @@ export class UnitView implements Coordinator, UnitChanges {
     const { bytes, expireAtMs, kind } = shown;
     const isLasting = bytes.length > borrowedBytesMax && this.#patched?.has(bytes) !== true;
     const mayShare = options?.borrows === true || isLasting;
-    return { bytes: mayShare ? bytes : copied(bytes), expireAtMs, kind };
+    return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
+  }
+
+  #copyOf(draft: Draft, bytes: Buffer): Buffer {
+    if (bytes.length < sharedCopyBytesMin) return copied(bytes);
+    this.#copies ??= new Map();
+    const known = this.#copies.get(draft);
+    if (known?.equals(bytes) === true) return known;
+    const copy = copied(bytes);
+    this.#copies.set(draft, copy);
+    return copy;
   }
 
   readRecord(db: number, key: Buffer, _options?: ReadOptions): Record {

@@ -12,6 +12,7 @@ import type { Call } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteWrite } from '../key-notes.ts';
 import { Overwrites } from '../overwrites.ts';
+import { ReplyBudget } from '../reply-budget.ts';
 import type { QueuedCommand, Watched } from '../session.ts';
 import { runInside, untilTurnEnds, withFork, within } from '../together.ts';
 import { haveChanged } from '../versions.ts';
@@ -110,13 +111,15 @@ function execTogether(
     return withFork(session, unit, () => {
       const inside = within(call, unit);
       if (unit.once(() => haveChanged(inside, watched))) return nullArray;
+      const budget = new ReplyBudget(call);
       const runOne = (command: QueuedCommand): Reply => {
         unit.nextCommand();
+        if (budget.skips(command.entry)) return null;
         const reply = runInside(inside, command.entry, command.args);
         if (reply instanceof ErrorReply) overwrites.failed(command, reply);
-        return reply instanceof NoReply ? ok : reply;
+        return reply instanceof NoReply ? ok : budget.admitReplyOf(command.entry, reply);
       };
-      return inTurn?.(runOne) ?? queue.map(runOne);
+      return budget.finish(inTurn?.(runOne) ?? queue.map(runOne));
     });
   };
   return ports.units.run(needs, run, elsewhere);

@@ -3,10 +3,18 @@
  * share a commit.
  */
 import { after, isLater, type Later } from '../../base/later.ts';
-import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import {
+  ErrorReply,
+  NoReply,
+  nullArray,
+  ok,
+  oversizedReply,
+  type Reply,
+} from '../../protocol/reply.ts';
 import { nextTurn } from '../../runtime/in-turns.ts';
 import type { Call } from '../command.ts';
 import { KeysInFlight } from '../in-flight.ts';
+import { ReplyBudget } from '../reply-budget.ts';
 import type { QueuedCommand, Watched } from '../session.ts';
 import { haveChanged } from '../versions.ts';
 
@@ -34,9 +42,11 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
   const { timers } = ports.system;
   const inFlight = ports.severalMembers ? new KeysInFlight() : undefined;
   const replies: Later<Reply>[] = [];
+  const budget = new ReplyBudget(call);
   let open: PromiseLike<Reply>[] = [];
   for (const { entry, args } of queue) {
     if (replies.length > 0 && replies.length % commandsPerSlice === 0) await nextTurn(timers);
+    if (budget.skips(entry)) continue;
     const overlaps = entry.overlaps(args);
     if (open.length > 0 && (!overlaps || inFlight?.isCrowded === true)) {
       await Promise.all(open);
@@ -47,7 +57,9 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
     const turn = overlaps ? inFlight?.turnOf(way, keys) : undefined;
     // Waited for here: what comes after the batch begins once all of it has.
     if (turn !== undefined) await turn;
-    const reply = entry.run(call, args);
+    const reply = after(entry.run(call, args), (answer) =>
+      budget.finish(budget.admitReplyOf(entry, answer)),
+    );
     if (overlaps && isLater(reply)) {
       open.push(reply);
       inFlight?.add(way, keys, reply, undefined);
@@ -63,6 +75,7 @@ export async function answerOf(batch: Later<Later<Reply>[] | undefined>): Promis
   const replies = await batch;
   if (replies === undefined) return nullArray;
   const answers = await Promise.all(replies);
+  if (answers.includes(oversizedReply)) return oversizedReply;
   return uncertainAmong(answers) ?? answers.map((reply) => (reply instanceof NoReply ? ok : reply));
 }
 

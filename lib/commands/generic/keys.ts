@@ -13,16 +13,16 @@ import { renameCommands } from './rename.ts';
 import { scanCommands } from './scan.ts';
 import { typeNameOf } from './types.ts';
 
-function countShown(shown: readonly (Visible | undefined)[]): number {
-  return shown.reduce((count, one) => (one === undefined ? count : count + 1), 0);
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0);
 }
 
 /** DEL and UNLINK; answers how many keys existed. */
 const del: Handler = (call, args) => {
   if (args.length === 2) return after(remove(call, argument(args, 1)), oneIfShown);
   return after(
-    writeEach(call, args.slice(1), (key) => remove(call, key)),
-    countShown,
+    writeEach(call, args.slice(1), (key) => after(remove(call, key), oneIfShown)),
+    sum,
   );
 };
 
@@ -30,8 +30,8 @@ const del: Handler = (call, args) => {
 const exists: Handler = (call, args) => {
   if (args.length === 2) return after(lookUpAny(call, argument(args, 1)), oneIfShown);
   return after(
-    readEach(call, args.slice(1), (key) => lookUpAny(call, key)),
-    countShown,
+    readEach(call, args.slice(1), (key) => after(lookUpAny(call, key, true), oneIfShown)),
+    sum,
   );
 };
 

@@ -1,6 +1,7 @@
 /** Hashes: the fields of a key are its elements. */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import { hashable } from '../../base/hashable.ts';
 import type { Element } from '../../collections/ordering.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../protocol/reply.ts';
 import type { KeyElements } from '../../units/key-elements.ts';
@@ -65,8 +66,20 @@ const hsetnx: OnElements = (fields, call, args) =>
 
 const hget: OnElements = (fields, _, args) => bulkOf(fields.get(mapKey(argument(args, 2))));
 
-const hmget: OnElements = (fields, _, args) =>
-  namesFrom(args, 2).map((name) => bulkOf(fields.get(name)));
+/** Longer values are read once, however often a request names their field. */
+const sharedValueBytesMin = 256;
+
+const hmget: OnElements = (fields, _, args) => {
+  let shared: Map<string, string> | undefined;
+  return namesFrom(args, 2).map((name) => {
+    const value = shared?.get(hashable(name)) ?? fields.get(name);
+    if (value !== undefined && value.length >= sharedValueBytesMin) {
+      shared ??= new Map();
+      shared.set(hashable(name), value);
+    }
+    return bulkOf(value);
+  });
+};
 
 function fieldReply({ name, value }: Element): readonly [Bulk, Bulk] {
   return [new Bulk(name), new Bulk(value)];

@@ -187,9 +187,13 @@ function outputOf(
   items: readonly string[],
 ): readonly (string | undefined)[] {
   if (gets.length === 0) return items;
-  need(call, gets, items);
+  // Repeated patterns share their values.
+  const idOf = ({ text, field }: Pattern): string => JSON.stringify([text, field]);
+  const distinct = [...new Map(gets.map((pattern) => [idOf(pattern), pattern])).values()];
+  need(call, distinct, items);
+  const byId = new Map(distinct.map((pattern) => [idOf(pattern), valuesBy(call, pattern)]));
   const getters = gets.map((pattern) =>
-    pattern.text === '#' ? undefined : valuesBy(call, pattern),
+    pattern.text === '#' ? undefined : byId.get(idOf(pattern)),
   );
   return items.flatMap((item) => getters.map((get) => (get === undefined ? item : get(item))));
 }

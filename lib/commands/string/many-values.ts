@@ -7,7 +7,7 @@ import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
-import { bytesOrNull, glance, readString, update } from '../access.ts';
+import { glance, update } from '../access.ts';
 import { noOwnerOfAll, refuseApart } from '../apart.ts';
 import { argument, ownAll } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
@@ -16,9 +16,11 @@ import { wrongArgumentCount } from '../errors.ts';
 import { readEach, writeEach } from '../fan-out.ts';
 import { everyArgument, everySecondArgument } from '../key-positions.ts';
 import { asUnit, delegateOne } from '../together.ts';
+import { mget } from './mget.ts';
 
-const mget: Handler = (call, args) =>
-  readEach(call, args.slice(1), (key) => after(readString(call, key), bytesOrNull));
+function exists(call: Call, key: Buffer): Later<boolean> {
+  return after(glance(call, key, true), (shown) => shown !== undefined);
+}
 
 /** The pairs of MSET and MSETNX; of a key that is named several times, the last. */
 function pairsOf(args: readonly Buffer[], command: string): { keys: Buffer[]; values: Buffer[] } {
@@ -47,9 +49,9 @@ const mset: Handler = (call, args) => {
 const msetnx: Handler = (call, args) => {
   const { keys, values } = pairsOf(args, 'msetnx');
   return after(
-    readEach(call, keys, (key) => glance(call, key)),
+    readEach(call, keys, (key) => exists(call, key)),
     (found) => {
-      if (found.some((shown) => shown !== undefined)) return 0;
+      if (found.includes(true)) return 0;
       return after(setEach(call, keys, values), () => 1);
     },
   );
@@ -81,9 +83,9 @@ function setNewTogether(call: Call, args: readonly Buffer[]): Later<Reply> {
   const started = call.coordinator.exclusive(call.session.db, keys, (inside) => {
     const within = { ...call, coordinator: inside };
     return after(
-      readEach(within, keys, (key) => glance(within, key)),
+      readEach(within, keys, (key) => exists(within, key)),
       (found) => {
-        const free = found.every((shown) => shown === undefined);
+        const free = !found.includes(true);
         const outcome = { free, done: free ? setEach(within, keys, values) : undefined };
         return args.length > largeRequestArguments ? after(outcome.done, () => outcome) : outcome;
       },
