@@ -11,13 +11,14 @@
  * client never keeps an old value for good.
  */
 import { fromMapKey, mapKey } from '../base/bytes.ts';
-import { after, type Later } from '../base/later.ts';
+import { after, isExpected, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { LinkedMap } from '../base/linked-map.ts';
 import { PushReply, type Reply } from '../protocol/reply.ts';
 import { allChanged, changesTopic } from '../pubsub/channels.ts';
 import type { PubSub } from '../pubsub/pubsub.ts';
 import type { Subscriber } from '../pubsub/topics.ts';
-import type { Client, Clients, Settings } from './ports.ts';
+import type { Timers } from '../runtime/ports.ts';
+import type { Client, Clients, Ports, Settings } from './ports.ts';
 import type { Session } from './session.ts';
 import { isSubscribed } from './subscribed.ts';
 
@@ -32,6 +33,8 @@ export interface Caching {
   readonly redirect: number;
   /** What CLIENT CACHING has said for the next command. */
   next: 'yes' | 'no' | undefined;
+  /** For a forwarded batch: collects the keys read, which the client's own node then tracks. */
+  readonly collected?: Set<string>;
 }
 
 /** Where clients of RESP2 listen for a client that redirects to them. */
@@ -39,6 +42,18 @@ const invalidateChannel = Buffer.from('__redis__:invalidate');
 /** What follows it runs as soon as the present turn is over. */
 const turnOver = Promise.resolve();
 const noPrefix: readonly Buffer[] = [Buffer.alloc(0)];
+
+/** How many keys are evicted in one event-loop tick after the limit was lowered. */
+const evictionsPerTick = 10_000;
+/** A `ChangeWatch` that sees more keys change assumes that all keys have. */
+const watchedChangesMax = 10_000;
+
+/** The keys that changed while another node was reading on behalf of a client. */
+export interface ChangeWatch {
+  readonly clientId: number;
+  /** The value is true if the client has already been sent an invalidation for the key. */
+  changed: Map<string, boolean> | 'all';
+}
 
 interface Change {
   readonly key: Buffer;
@@ -50,6 +65,7 @@ export class ClientCaches implements Subscriber {
   readonly #clients: Clients;
   readonly #settings: Settings;
   readonly #pubsub: PubSub;
+  readonly #timers: Timers;
   /** Ids of clients, by the keys that they have read. */
   readonly #readers = new LinkedMap<string, Set<number>>();
   readonly #tracking = new Map<number, Client>();
@@ -62,11 +78,31 @@ export class ClientCaches implements Subscriber {
   readonly #broadcast = new Set<Client>();
   /** They hear of these when the turn is over. */
   #changed = new Map<string, Change>();
+  readonly #watches = new Set<ChangeWatch>();
+  #itemCount = 0;
+  #isEvictionScheduled = false;
 
-  constructor(clients: Clients, settings: Settings, pubsub: PubSub) {
+  constructor({
+    clients,
+    settings,
+    pubsub,
+    system,
+  }: Pick<Ports, 'clients' | 'pubsub' | 'settings' | 'system'>) {
     this.#clients = clients;
     this.#settings = settings;
     this.#pubsub = pubsub;
+    this.#timers = system.timers;
+    settings.onChange('tracking-table-max-keys', () => this.#forgetBeyondLimit());
+  }
+
+  /** The tracked keys, the pairs of key and reader, and the distinct BCAST prefixes. */
+  totals(): { readonly keys: number; readonly items: number; readonly prefixes: number } {
+    const prefixes = [...this.#broadcast].flatMap(({ session }) => session.caching?.prefixes ?? []);
+    return {
+      keys: this.#readers.size,
+      items: this.#itemCount,
+      prefixes: new Set(prefixes.map(mapKey)).size,
+    };
   }
 
   /** How many clients keep what they read, or hear of all. */
@@ -108,7 +144,7 @@ export class ClientCaches implements Subscriber {
     this.#stays.delete(session.id);
     this.#broadcast.delete(client);
     if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
-    this.#readers.clear();
+    this.#clearReaders();
     // Another client may begin while the subscription of the last one is still told around.
     void after(this.#heard, () => {
       if (this.#tracking.size > 0 || !this.#isListening) return;
@@ -118,30 +154,71 @@ export class ClientCaches implements Subscriber {
   }
 
   /** A command that only reads begins. The keys are borrowed. */
-  reads({ id, caching }: Session, keys: readonly Buffer[]): void {
-    if (caching === undefined || caching.mode === 'bcast') return;
-    if (caching.mode === 'optin' && caching.next !== 'yes') return;
-    if (caching.mode === 'optout' && caching.next === 'no') return;
+  reads(session: Session, keys: readonly Buffer[]): void {
+    if (!tracksReads(session)) return;
+    const collected = session.caching?.collected;
+    for (const key of keys) {
+      if (collected === undefined) this.#add(mapKey(key), session.id);
+      else collected.add(mapKey(key));
+    }
+    this.#forgetBeyondLimit(keys.length);
+  }
+
+  isReader({ id }: Session, key: Buffer): boolean {
+    return this.#readers.get(mapKey(key))?.has(id) === true;
+  }
+
+  /** Records changes until `answer` arrives or fails. */
+  watch({ id }: Session, answer: Later<unknown>): ChangeWatch {
+    const watch = { clientId: id, changed: new Map<string, boolean>() };
+    this.#watches.add(watch);
+    const end = (): void => void this.#watches.delete(watch);
+    outcomeOf(() => answer, end, end);
+    return watch;
+  }
+
+  /**
+   * Tracks keys that another node read for the client. A change can be announced before that node
+   * answers, so a key that changed during `watch` is invalidated right after the reply instead.
+   */
+  readElsewhere({ clientId: id, changed }: ChangeWatch, keys: readonly Buffer[]): void {
+    const client = this.#tracking.get(id);
+    if (client === undefined) return;
     for (const key of keys) {
       const text = mapKey(key);
-      const readers = this.#readers.get(text);
-      if (readers === undefined) this.#readers.set(text, new Set([id]));
-      else this.#add(readers, id);
+      const wasTold = changed === 'all' ? false : changed.get(text);
+      // On a redirect connection, the earlier invalidation was not ordered after the reply.
+      const isRedirected = client.session.caching?.redirect !== 0;
+      if (wasTold === undefined) this.#add(text, id);
+      else if (!wasTold || isRedirected) this.#tell(client, [key]);
     }
-    this.#forgetBeyondLimit();
+    this.#forgetBeyondLimit(keys.length);
   }
 
-  /** Of a key that never changes, readers that have gone would stay for good. */
-  #add(readers: Set<number>, id: number): void {
+  #add(text: string, id: number): void {
+    const readers = this.#readers.get(text) ?? new Set();
+    const before = readers.size;
+    if (before === 0) this.#readers.set(text, readers);
+    // Disconnected readers of a key that never changes would otherwise accumulate.
+    if (before >= 2 * this.#tracking.size) {
+      for (const reader of readers) if (!this.#tracking.has(reader)) readers.delete(reader);
+    }
     readers.add(id);
-    if (readers.size <= 2 * this.#tracking.size) return;
-    for (const reader of readers) if (!this.#tracking.has(reader)) readers.delete(reader);
+    this.#itemCount += readers.size - before;
   }
 
-  /** A key has changed by the hand of a client of this node, or by itself. */
-  changed(key: Buffer, by: Session | undefined): void {
+  #clearReaders(): void {
+    this.#readers.clear();
+    this.#itemCount = 0;
+  }
+
+  /**
+   * A client of this node changed a key, or the key expired. `isUnread` means that the client was
+   * not tracking the key when it wrote, so any value that it has read since includes the change.
+   */
+  changed(key: Buffer, by: Session | undefined, isUnread = false): void {
     this.#pubsub.sendElsewhere('changes', changesTopic, Buffer.concat([Buffer.of(0), key]));
-    this.#invalidate(key, by);
+    this.#invalidate(key, by, isUnread);
   }
 
   /** A database was emptied. */
@@ -157,9 +234,16 @@ export class ClientCaches implements Subscriber {
     else this.#invalidate(message.subarray(1), undefined);
   }
 
-  #invalidate(key: Buffer, by: Session | undefined): void {
+  #invalidate(key: Buffer, by: Session | undefined, isUnread = false): void {
     const text = mapKey(key);
-    this.#tellReaders(key, text, by);
+    const exceptId = isUnread || by?.caching?.noLoop === true ? by?.id : undefined;
+    for (const watch of this.#watches) {
+      const { clientId, changed } = watch;
+      if (changed === 'all' || changed.has(text)) continue;
+      changed.set(text, clientId !== exceptId && this.#readers.get(text)?.has(clientId) === true);
+      if (changed.size > watchedChangesMax) watch.changed = 'all';
+    }
+    this.#tellReaders(key, text, exceptId);
     if (this.#broadcast.size === 0) return;
     if (this.#changed.size === 0) void turnOver.then(() => this.#tellChanged());
     const before = this.#changed.get(text);
@@ -167,14 +251,19 @@ export class ClientCaches implements Subscriber {
     this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
   }
 
-  #tellReaders(key: Buffer, text: string, by: Session | undefined): void {
+  /** The client `exceptId` is not told. It stays a reader: it may have read the new value. */
+  #tellReaders(key: Buffer, text: string, exceptId: number | undefined): void {
     const readers = this.#readers.get(text);
+    if (readers === undefined) return;
     this.#readers.delete(text);
-    // It is not told, and may have read the key by a request behind the write: it stays a reader.
-    if (by?.caching?.noLoop === true && readers?.delete(by.id) === true) {
-      this.#readers.set(text, new Set([by.id]));
+    this.#itemCount -= readers.size;
+    for (const id of readers) {
+      const client = this.#tracking.get(id);
+      // A client that has switched to BCAST still has entries from its previous mode.
+      if (client === undefined || this.#broadcast.has(client)) continue;
+      if (id === exceptId) this.#add(text, id);
+      else this.#tell(client, [key]);
     }
-    for (const id of readers ?? []) this.#tell(this.#tracking.get(id), [key], by);
   }
 
   #tellChanged(): void {
@@ -185,21 +274,20 @@ export class ClientCaches implements Subscriber {
       const heard = noLoop ? changes.filter(({ by }) => by !== client.session) : changes;
       for (const prefix of prefixes.length === 0 ? noPrefix : prefixes) {
         const keys = heard.map(({ key }) => key).filter((key) => hasPrefix(key, prefix));
-        if (keys.length > 0) this.#tell(client, keys, undefined);
+        if (keys.length > 0) this.#tell(client, keys);
       }
     }
   }
 
   #invalidateAll(): void {
-    this.#readers.clear();
-    for (const client of this.#tracking.values()) this.#tell(client, null, undefined);
+    this.#clearReaders();
+    for (const client of this.#tracking.values()) this.#tell(client, null);
   }
 
   /** `keys` null: all. */
-  #tell(client: Client | undefined, keys: readonly Buffer[] | null, by: Session | undefined): void {
-    const caching = client?.session.caching;
-    if (client === undefined || caching === undefined) return;
-    if (caching.noLoop && client.session.id === by?.id) return;
+  #tell(client: Client, keys: readonly Buffer[] | null): void {
+    const { caching } = client.session;
+    if (caching === undefined) return;
     const { redirect } = caching;
     const target = redirect === 0 ? client : this.#clients.byId(redirect);
     if (target === undefined) {
@@ -214,14 +302,21 @@ export class ClientCaches implements Subscriber {
   }
 
   /** As in Redis: the clients forget some key, and so may the node. */
-  #forgetBeyondLimit(): void {
+  #forgetBeyondLimit(evictionsMax: number = evictionsPerTick): void {
     const keysMax = this.#settings.number('tracking-table-max-keys');
     if (keysMax === 0) return;
     const readers = this.#readers;
-    while (readers.size > keysMax && readers.oldest !== undefined) {
+    const target = Math.max(keysMax, readers.size - evictionsMax);
+    while (readers.size > target && readers.oldest !== undefined) {
       const { key } = readers.oldest;
       this.#tellReaders(fromMapKey(key), key, undefined);
     }
+    if (readers.size <= keysMax || this.#isEvictionScheduled) return;
+    this.#isEvictionScheduled = true;
+    this.#timers.soon(() => {
+      this.#isEvictionScheduled = false;
+      this.#forgetBeyondLimit();
+    });
   }
 }
 
@@ -229,9 +324,26 @@ function hasPrefix(key: Buffer, prefix: Buffer): boolean {
   return key.subarray(0, prefix.length).equals(prefix);
 }
 
-/** What a command says for the next one lasts until that has begun, or the EXEC behind it. */
-export function commandBegan(session: Session, name: string): void {
-  const { caching } = session;
-  if (caching?.next === undefined || session.queue !== undefined) return;
-  if (!name.startsWith('client|')) caching.next = undefined;
+/** True if the keys that the current command reads have to be tracked. */
+export function tracksReads({ caching }: Session): boolean {
+  if (caching === undefined || caching.mode === 'bcast') return false;
+  return caching.mode === 'optin' ? caching.next === 'yes' : caching.next !== 'no';
+}
+
+/**
+ * Resets CLIENT CACHING after the command or transaction that it applies to. A script or EXEC may
+ * read keys until it has executed, and no other command of the connection starts before then.
+ */
+export function resetCachingAfter(
+  session: Session,
+  { fullName, isScript }: { readonly fullName: string; readonly isScript: boolean },
+  reply: Later<Reply>,
+): void {
+  if (session.queue !== undefined || fullName.startsWith('client|')) return;
+  const reset = (): void => {
+    if (session.caching !== undefined) session.caching.next = undefined;
+  };
+  const readsLater = (isScript || fullName === 'exec') && isLater(reply) && !isExpected(reply);
+  if (readsLater) reply.then(reset, reset);
+  else reset();
 }

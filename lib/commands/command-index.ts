@@ -108,14 +108,9 @@ export class CommandEntry {
     return typeof this.#path === 'function' ? this.#path(args) : this.#path;
   }
 
-  /**
-   * The client keeps what this reads, and is told of changes. A script notes that as it reads; but
-   * another node may run it, and what CLIENT CACHING has said holds only now. Then it is the keys
-   * that it declares.
-   */
-  noteReads({ notifier, ports, session }: Call, args: readonly Buffer[]): void {
-    const isLate = ports.severalMembers || session.caching?.next !== undefined;
-    if (this.#onlyReads || (this.isScript && isLate)) {
+  /** Tracks the keys of a read command. A script is tracked through the commands that it calls. */
+  noteReads({ notifier, session, unit }: Call, args: readonly Buffer[]): void {
+    if (this.#onlyReads && !this.isScript && unit?.isVoid !== true) {
       notifier.caches.reads(session, this.keysOf(args));
     }
   }

@@ -10,6 +10,7 @@
  *             | u8 1: only the first of them may be run, 2: all of them, and the sender counts them
  *             | name and rules of a user that may not do everything, where scripts are among them
  *   answer    the reply of EXEC (protocol/reply-codec.ts)
+ *             | if 4 was added to the request's last u8: varint count | each key that was read
  *             | the label of each parcel for the client (units/parcels.ts)
  *
  * Keys, versions, arguments, rules and labels have their length before them. What a client asks for
@@ -18,7 +19,7 @@
 import { assert } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { copied } from '../base/bytes.ts';
+import { copied, unborrowed } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
@@ -30,15 +31,18 @@ import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { encodeReply, readReply } from '../protocol/reply-codec.ts';
 import { slotOf } from '../ring/slots.ts';
 import { keyText } from '../units/unit.ts';
+import type { ChangeWatch } from './client-caches.ts';
 import type { Call } from './command.ts';
 import type { CommandIndex } from './command-index.ts';
 import { errorReply, unknownCommand, wrongArgumentCount } from './errors.ts';
+import { collectingReads, prepareTracking, writeReadKeys } from './forwarded-reads.ts';
 import type { Ports } from './ports.ts';
 import { type QueuedCommand, Session, type Watched } from './session.ts';
 
 const usualBytes = 256;
 const execRequest = [Buffer.from('exec')];
 const signs = { mayStop: 1, isCounted: 2 } as const;
+const reportsReadsFlag = 4;
 
 export interface Batch {
   readonly watched: readonly Watched[];
@@ -55,6 +59,8 @@ interface DelegatedBatch extends Batch {
   readonly db: number;
   readonly r: number | undefined;
   readonly w: number | undefined;
+  /** The answer lists the keys that were read (forwarded-reads.ts). */
+  readonly reportsReads?: boolean;
 }
 
 /** The answer to a batch that has not begun, because the node coordinates no more. */
@@ -70,8 +76,19 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   // Older members would not know what that means.
   const isCounted = batch.isCounted === true && call.ports.members.allCan('script-lines');
   const { watched, commands, mayStop } = batch;
+  const reportsReads = prepareTracking(call, commands, isCounted);
   // Written out, because a spread here costs as much as the rest of this function.
-  const body = encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules });
+  const body = encodeBatch({
+    watched,
+    commands,
+    mayStop,
+    db,
+    r,
+    w,
+    isCounted,
+    rules,
+    reportsReads,
+  });
   const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
   const { holdBack, longWaits, pubsub } = call.ports;
   const ticket = holdBack.ticket(slots, 'batch');
@@ -82,9 +99,10 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
       ? orAnew(sending, call.ports.delegate(peer, body), timesAnew)
       : sendLater(sending, new RedisError(ceased), timesAnew, { peer }),
   );
+  const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
   return after(answer, (bytes) => {
     longWaits.noteAll('quorum', ticket.sinceMs, () => slots);
-    return replyOf(call, bytes, ticket.sinceMs);
+    return replyOf(call, bytes, ticket.sinceMs, watch);
   });
 }
 
@@ -173,10 +191,15 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
   return ownNames.find(args)?.keysOf(args) ?? [];
 }
 
-function replyOf({ ports, session }: Call, body: Buffer, askedAtMs: number): Reply {
+function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
+  const { notifier, ports, session } = call;
   try {
-    const reader = new ByteReader('an answer', copied(body));
+    const reader = new ByteReader('an answer', unborrowed(body));
     const reply = readReply(reader, ports.goesOn);
+    if (watch !== undefined) {
+      const keys = listOf(reader, () => reader.bytes(reader.varint()));
+      notifier.caches.readElsewhere(watch, keys);
+    }
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
       session.expects(ports.parcels.received(label, askedAtMs));
@@ -198,6 +221,7 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   session.r = batch.r;
   session.w = batch.w;
   session.parcels = [];
+  if (batch.reportsReads === true) session.caching = collectingReads();
   session.queue = batch.commands.map((args) => queuedCommand(ownNames, args));
   session.queueMayStop = batch.mayStop === true;
   session.isCountedElsewhere = batch.isCounted === true;
@@ -215,9 +239,11 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
 
 function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   const { parcels = [] } = session;
-  const encoded = encodeReply(reply, ports.goesOn);
-  if (parcels.length === 0) return encoded;
-  const writer = new ByteWriter(usualBytes).bytes(encoded);
+  const encoded = encodeReply(reply, ports.goesOn, ports.members.allCan('repeated-values'));
+  const readKeys = session.caching?.collected;
+  if (parcels.length === 0 && readKeys === undefined) return encoded;
+  const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
+  if (readKeys !== undefined) writeReadKeys(writer, readKeys);
   for (const { label } of parcels) writer.text(label);
   return writer.done();
 }
@@ -262,7 +288,8 @@ export function encodeBatch(batch: DelegatedBatch): Buffer {
     for (const argument of args) writer.text(argument);
   }
   const sign = mayStop === true ? signs.mayStop : isCounted === true ? signs.isCounted : 0;
-  if (sign > 0 || rules !== undefined) writer.byte(sign);
+  const flags = batch.reportsReads === true ? sign | reportsReadsFlag : sign;
+  if (flags > 0 || rules !== undefined) writer.byte(flags);
   if (rules !== undefined) writer.text(Buffer.from(rules, 'latin1'));
   return writer.done();
 }
@@ -281,11 +308,13 @@ export function decodeBatch(source: Buffer): DelegatedBatch {
       version: text().toString(),
     }));
     const commands = listOf(reader, () => listOf(reader, text));
-    const sign = reader.isAtEnd ? 0 : reader.byte();
+    const flags = reader.isAtEnd ? 0 : reader.byte();
+    const sign = flags & ~reportsReadsFlag;
     const rules = reader.isAtEnd ? undefined : text().toString('latin1');
     reader.finish();
     const mayStop = sign === signs.mayStop;
-    return { db, r, w, watched, commands, mayStop, isCounted: sign > 0, rules };
+    const batch = { db, r, w, watched, commands, mayStop, isCounted: sign > 0, rules };
+    return flags === sign ? batch : { ...batch, reportsReads: true };
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(`ERR ${error.message}`);

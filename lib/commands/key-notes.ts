@@ -11,7 +11,10 @@ import { WrittenKeys } from './written-keys.ts';
 export function notify(call: Call, db: number, key: Buffer, events: readonly KeyEvent[]): void {
   const { notifier, session, unit } = call;
   if (unit === undefined) notifier.changed(db, key, events, session);
-  else unit.onCommit(() => notifier.changed(db, key, events, session));
+  else {
+    const isUnread = session.caching !== undefined && !notifier.caches.isReader(session, key);
+    unit.onCommit(() => notifier.changed(db, key, events, session, isUnread));
+  }
 }
 
 /** Tells that a key was looked for in vain. */

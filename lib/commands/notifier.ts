@@ -79,8 +79,8 @@ export class Notifier {
   readonly #pubsub: PubSub;
 
   constructor(ports: Pick<Ports, 'clients' | 'pubsub' | 'settings' | 'system' | 'wayChanges'>) {
-    const { clients, settings, pubsub } = ports;
-    this.caches = new ClientCaches(clients, settings, pubsub);
+    const { settings, pubsub } = ports;
+    this.caches = new ClientCaches(ports);
     this.#untold = new UntoldChanges(ports, () => this.caches.flushed());
     this.#pubsub = pubsub;
     const read = (): void => {
@@ -107,10 +107,16 @@ export class Notifier {
     return this.#classes().includes(letter);
   }
 
-  /** `by`: the client that changed it; undefined: it has expired. */
-  changed(db: number, key: Buffer, events: Events, by: Session | undefined): void {
+  /** `by`: the client that changed it; undefined: it has expired. See `ClientCaches.changed`. */
+  changed(
+    db: number,
+    key: Buffer,
+    events: Events,
+    by: Session | undefined,
+    isUnread = false,
+  ): void {
     this.tell(db, key, events);
-    if (this.caches.isOn) this.caches.changed(key, by);
+    if (this.caches.isOn) this.caches.changed(key, by, isUnread);
   }
 
   /** Keys may have changed without being told, in this way. */

@@ -303,8 +303,8 @@ export const peerTargets: readonly Target[] = [
     read: decodeVersionVector,
     sized: vectorOf,
   }),
-  codec('batch', {
-    values: [batchOf(1), batchOf(20)],
+  codec<ReturnType<typeof decodeBatch>>('batch', {
+    values: [batchOf(1), batchOf(20), { ...batchOf(2), reportsReads: true }],
     write: encodeBatch,
     read: decodeBatch,
     errors: [RedisError],

@@ -87,9 +87,9 @@ describe('large replies', () => {
     expect((await client.readUntilClosed()).subarray(-end.length).toString()).to.equal(end);
   });
 
-  it('arrive whole after the client has half-closed', async () => {
+  it('arrive whole before QUIT closes the connection', async () => {
     client.send(transaction(['SRANDMEMBER s -50', 'LRANGE l 0 -1', 'HMGET h a x b', 'PING']));
-    client.end();
+    client.send('QUIT\r\n');
     expect((await client.nextReplies(6)).at(-1)).to.deep.equal([
       times(50, value),
       times(2000, 'k'),

@@ -121,7 +121,8 @@ export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
   const prefixes = isForAll ? withEveryKey(known) : joined(wanted.prefixes, known);
   if (client === undefined) return ok;
   const { noLoop, redirect } = wanted;
-  const caching = { mode, prefixes, noLoop, redirect, next: undefined };
+  const next = before?.mode === mode ? before.next : undefined;
+  const caching = { mode, prefixes, noLoop, redirect, next };
   return after(notifier.caches.begin(client, caching), () => ok);
 }
 

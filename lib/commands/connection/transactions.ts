@@ -78,9 +78,6 @@ function exec(call: Call): Later<Reply> {
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
   leaveTransaction(session);
   if (queueFailed) throw new RedisError(abortedByErrors);
-  if (session.caching !== undefined) {
-    for (const { entry, args } of queue) entry.noteReads(call, args);
-  }
   // A peer sends a command alone if nothing depends on it.
   if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports, queue);
   const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {

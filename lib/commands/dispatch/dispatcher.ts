@@ -16,7 +16,7 @@ import {
   type Reply,
 } from '../../protocol/reply.ts';
 import { ownAll } from '../arguments.ts';
-import { commandBegan } from '../client-caches.ts';
+import { resetCachingAfter } from '../client-caches.ts';
 import { Coverage } from '../cluster/coverage.ts';
 import type { Call, Command } from '../command.ts';
 import { type CommandEntry, CommandIndex } from '../command-index.ts';
@@ -130,8 +130,8 @@ export class Dispatcher implements Dispatch {
   }
 
   /** A script may join those of its connection that are unanswered. */
-  #joinsLine({ scripts }: Session, args: readonly Buffer[], { isScript }: CommandEntry): boolean {
-    const isOpen = scripts?.isOpen === true;
+  #joinsLine(session: Session, args: readonly Buffer[], { isScript }: CommandEntry): boolean {
+    const isOpen = session.scripts?.isOpen === true && session.caching?.next === undefined;
     return isOpen && isScript && args.length <= largeRequestArguments;
   }
 
@@ -233,7 +233,7 @@ export class Dispatcher implements Dispatch {
     }
     const call = this.#callOf(session);
     const reply = entry.run(call, args.length > largeRequestArguments ? ownAll(args) : args);
-    if (session.caching?.next !== undefined) commandBegan(session, entry.fullName);
+    if (session.caching !== undefined) resetCachingAfter(session, entry, reply);
     return reply;
   }
 
@@ -278,6 +278,7 @@ export class Dispatcher implements Dispatch {
   #refuse(session: Session, entry: CommandEntry | undefined, text = ''): ErrorReply {
     const reply = new ErrorReply(entry?.fullName === 'exec' ? aborted(session, text) : text);
     session.queueFailed = session.queue !== undefined;
+    if (session.caching !== undefined && !session.queueFailed) session.caching.next = undefined;
     this.statistics.answeredError(reply);
     if (entry !== undefined) entry.counters.rejected += 1;
     return reply;

@@ -126,7 +126,8 @@ function ratio(part: number, whole: number): string {
   return (whole > 0 ? part / whole : 0).toFixed(2);
 }
 
-function statsFields({ ports, statistics }: Call): InfoFields {
+function statsFields({ ports, statistics, notifier }: Call): InfoFields {
+  const tracking = notifier.caches.totals();
   const { pubsub, traffic, system } = ports;
   return [
     ['total_connections_received', traffic.connectionsReceived],
@@ -151,6 +152,9 @@ function statsFields({ ports, statistics }: Call): InfoFields {
     ['latest_fork_usec', 0],
     ['total_forks', 0],
     ['migrate_cached_sockets', 0],
+    ['tracking_total_keys', tracking.keys],
+    ['tracking_total_items', tracking.items],
+    ['tracking_total_prefixes', tracking.prefixes],
     ['total_error_replies', statistics.errors],
   ];
 }

@@ -45,6 +45,8 @@ const capabilities = [
   'keyless-batches',
   'more-databases',
   'database-acls',
+  'read-reports',
+  'repeated-values',
 ] as const;
 export type Capability = (typeof capabilities)[number];
 
