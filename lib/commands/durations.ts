@@ -1,4 +1,7 @@
 const bucketCount = 32;
+/** Each bucket is divided into equal steps, which makes percentiles accurate to about 3%. */
+const stepBits = 5;
+const stepCount = 2 ** stepBits;
 /** The last bucket also counts everything that took longer than this. */
 const lastBucketUs = 2 ** (bucketCount - 1);
 
@@ -10,8 +13,11 @@ export class Durations {
 
   add(ms: number): void {
     const us = Math.min(Math.ceil(ms * 1000), lastBucketUs);
-    const at = 32 - Math.clz32(Math.max(0, us - 1));
-    this.#counts ??= new Float64Array(bucketCount);
+    const below = Math.max(0, us - 1);
+    const bucket = 32 - Math.clz32(below);
+    const step = (below >>> Math.max(0, bucket - 1 - stepBits)) & (stepCount - 1);
+    const at = bucket * stepCount + step;
+    this.#counts ??= new Float64Array(bucketCount * stepCount);
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
     this.sumMs += ms;
   }
@@ -20,7 +26,8 @@ export class Durations {
   cumulative(): readonly (readonly [atMostUs: number, count: number])[] {
     let sum = 0;
     const buckets: (readonly [number, number])[] = [];
-    for (const [at, count] of this.#counts?.entries() ?? []) {
+    for (let at = 0; at < bucketCount; at += 1) {
+      const count = this.#countIn(at);
       sum += count;
       if (count > 0) buckets.push([2 ** at, sum]);
     }
@@ -31,16 +38,27 @@ export class Durations {
   allBuckets(): readonly (readonly [atMostUs: number, count: number])[] {
     let sum = 0;
     return Array.from({ length: bucketCount }, (_, at) => {
-      sum += this.#counts?.[at] ?? 0;
+      sum += this.#countIn(at);
       return [at === bucketCount - 1 ? Number.POSITIVE_INFINITY : 2 ** at, sum];
     });
   }
 
-  /** What so many percent took at most: the upper end of a bucket. */
+  #countIn(bucket: number): number {
+    const steps = this.#counts?.subarray(bucket * stepCount, (bucket + 1) * stepCount);
+    return steps?.reduce((sum, count) => sum + count, 0) ?? 0;
+  }
+
+  /** Returns the upper bound of the step that contains the percentile, or 0 without samples. */
   percentileUs(percent: number): number {
-    const buckets = this.cumulative();
-    const [, total] = buckets.at(-1) ?? [0, 0];
-    return buckets.find(([, count]) => count * 100 >= total * percent)?.[0] ?? 0;
+    const total = this.count;
+    let sum = 0;
+    const at = this.#counts?.findIndex((count) => {
+      sum += count;
+      return sum > 0 && sum * 100 >= total * percent;
+    });
+    if (at === undefined) return 0;
+    const [bucket, step] = [at >> stepBits, at % stepCount];
+    return bucket <= stepBits ? step + 1 : (stepCount + step + 1) * 2 ** (bucket - 1 - stepBits);
   }
 
   get count(): number {

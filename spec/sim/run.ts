@@ -13,6 +13,7 @@
  *                  of their own (linear-plan.ts), which ask whether the ring answers as one Redis
  *                  would, and of these with one trouble alone linear-healthy, -crowd, -pauses,
  *                  -restarts, -clocks; or bootstrap: creating a ring from partial DNS answers
+ *                  `--only databases` raises the number of databases (databases.ts)
  *   --mutants      each mutant until it is found, as `npm run mutants` does; fails if one is not
  *                  found within its budget of runs (mutants.ts); with --mutant A,B only these
  *
