@@ -132,6 +132,9 @@ export const metricGroups: readonly MetricGroup[] = [
         'Clients waiting in a blocking command or for the end of CLIENT PAUSE.',
       ),
       gauge('tracking_clients', 'Clients with CLIENT TRACKING enabled.'),
+      gauge('tracking_total_keys', 'Keys in the client tracking table.'),
+      gauge('tracking_total_items', 'Pairs of key and client in the client tracking table.'),
+      gauge('tracking_total_prefixes', 'Prefixes tracked in BCAST mode.'),
       counter(
         'total_connections_received',
         'Client connections received.',
