@@ -24,6 +24,7 @@ import type { KeyWaits } from '../units/key-waits.ts';
 import type { Parcels } from '../units/parcels.ts';
 import type { ScriptExchange } from '../units/script-exchange.ts';
 import type { Units } from '../units/unit.ts';
+import type { AofSupport } from './aof-support.ts';
 import type { EditLines } from './edit-lines.ts';
 import type { KeptNames } from './function-cache.ts';
 import type { Saves } from './saves.ts';
@@ -157,6 +158,8 @@ export interface Ports {
   readonly files: Pick<SmallFiles, 'names' | 'pieces' | 'create' | 'rename' | 'remove'>;
   readonly saves: Saves;
   readonly editLines: EditLines;
+  /** Absent on nodes that cannot start a scratch node. */
+  readonly aof?: AofSupport;
   /** What requests have waited for of late. */
   readonly longWaits: LongWaits;
   readonly clients: Clients;

@@ -11,7 +11,7 @@ import { type Config, ConfigError } from '../config/config.ts';
 import { dataDirectory, fileOf, redisDataIn } from '../config/data-directory.ts';
 import { followTls, tlsOptions } from '../config/tls-options.ts';
 import { usersFile } from '../config/users-file.ts';
-import { createNode, type Node } from '../node/node.ts';
+import type { Node } from '../node/node.ts';
 import { peerTransportOptions } from '../node/peer-options.ts';
 import { PubSub } from '../pubsub/pubsub.ts';
 import type { Log, System } from '../runtime/ports.ts';
@@ -25,6 +25,7 @@ import { BufferedStorage } from '../storage/log/buffered-storage.ts';
 import { PeerTransport } from '../transport/peer-transport.ts';
 import { TcpSockets } from '../transport/tcp-sockets.ts';
 import { Monitoring } from './monitoring.ts';
+import { ScratchNodes } from './scratch-nodes.ts';
 import { fitCache, fitMaxclients } from './system-limits.ts';
 
 /** The build puts it in, so that the package works inside the bundle of an application too. */
@@ -79,10 +80,11 @@ export async function launch(
   if (ways.tls !== undefined) followTls(config, () => server.renewTls());
   const startNode = async (): Promise<Node> => {
     const transport = new PeerTransport(new TcpSockets(log), system, peerTransportOptions(config));
-    const salvages = config.flag('salvage');
-    const started = await createNode(config, {
+
+    const aof = new ScratchNodes(config, { directory, system, version, facts, storageAt });
+    const started = await aof.createOwner({
       system,
-      storage: new BufferedStorage(new LevelStorage(directory, system, { salvages }), system),
+      storage: storageAt(directory, system, config.flag('salvage')),
       transport,
       clients,
       traffic: clients,
@@ -176,13 +178,17 @@ function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
   };
 }
 
+function storageAt(directory: string, system: System, salvages = false): BufferedStorage {
+  return new BufferedStorage(new LevelStorage(directory, system, { salvages }), system);
+}
+
 /** What an operator may not have meant. */
 function logOddities(config: Config, log: Log): void {
   const directives = config.givenWithoutEffect;
   if (directives.length > 0) log.notice('directives without effect here', { directives });
   const files = redisDataIn(config);
   if (files.length === 0) return;
-  log.warning('dir holds data of a Redis, which is not loaded: DYN.LOAD takes over a dump.rdb', {
+  log.warning('dir holds data of a Redis, which is not loaded: run DYN.LOAD to import it', {
     files,
   });
 }

@@ -21,7 +21,7 @@ const revivalsMax = 32;
 export function dispatcherOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Dispatcher {
   const { coordination, replica, sweeper } = anatomy;
   const { coordinator } = coordination.operations;
-  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports, saves));
+  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports, saves), ports.commands);
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isOn) return;
     const { db, key } = parseDataKey(storageKey);

@@ -7,6 +7,8 @@ import { restoreTrees, type Shelf, saveTrees } from '../antientropy/saved-trees.
 import { StoreError } from '../base/errors.ts';
 import { Deferred, nothing, outcomeOf } from '../base/later.ts';
 import { StampClock } from '../causal/stamp-clock.ts';
+import type { AofSupport } from '../commands/aof-support.ts';
+import type { Command } from '../commands/command.ts';
 import type { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import type { Dispatch } from '../commands/dispatch.ts';
 import type { Clients, ProcessView, Traffic } from '../commands/ports.ts';
@@ -56,6 +58,9 @@ export interface NodePorts {
   readonly traffic: Traffic;
   readonly pubsub: PubSub;
   readonly users: Users;
+  readonly aof?: AofSupport;
+  /** Replaces the standard command table. */
+  readonly commands?: readonly Command[];
   readonly version: string;
   /** Where clients connect; `port` may leave that open. */
   readonly clientPort: number;

@@ -14,9 +14,23 @@
  * Written is the version of Redis 7.0; read are those of dump.ts.
  */
 import { CodecError } from '../base/byte-reader.ts';
-import { emptyBytes } from '../base/bytes.ts';
+import { emptyBytes, u48Max } from '../base/bytes.ts';
 import { Crc64 } from './crc64.ts';
-import { footerBytes, isReadable, libraryCode, readValue, sealed, version } from './dump.ts';
+import {
+  dumped,
+  dumpedLibraries,
+  EmptyValue,
+  footerBytes,
+  isReadable,
+  keyMetadataCode,
+  libraryCode,
+  readValue,
+  sealed,
+  sharedTypeMax,
+  valkeyVersion,
+  version,
+} from './dump.ts';
+import { skipKeyMetadata, skipModule, UnsupportedValue } from './extensions.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
 
@@ -32,6 +46,8 @@ const codes = {
   /** Below are the types of values. */
   lowest: 240,
   slotInfo: 244,
+  prereleaseLibrary: 246,
+  moduleData: 247,
   idleTime: 248,
   frequency: 249,
   fact: 250,
@@ -54,8 +70,17 @@ export interface DumpedKey {
   readonly dump: Buffer;
 }
 
-/** A key, or a library of functions as FUNCTION DUMP answers it. */
-export type DumpPart = DumpedKey | { readonly library: Buffer };
+export interface UnsupportedKey extends Omit<DumpedKey, 'dump'> {
+  readonly unsupportedType: string;
+}
+
+export type DumpPart =
+  | DumpedKey
+  | UnsupportedKey
+  /** A library of functions, as FUNCTION DUMP answers it. */
+  | { readonly library: Buffer }
+  /** Describes data that is not a key and is not loaded. */
+  | { readonly ignored: string };
 
 /** Makes the bytes of a file, piece by piece. */
 export class DumpFileWriter {
@@ -113,6 +138,21 @@ export function isOwnFile(head: Buffer): boolean {
   return head.subarray(headBytes, headBytes + fact.length).equals(fact);
 }
 
+/** The creation time in the first bytes of a file, rounded down to a second, if it has one. */
+export function createdAtMs(head: Buffer): number | undefined {
+  if (!isDumpFile(head)) return undefined;
+  const reader = new RdbReader(head, head.length, headBytes);
+  try {
+    while (reader.byte() === codes.fact) {
+      const [name, value] = [reader.text(), reader.text()];
+      if (name === 'ctime') return Number(value) * 1000;
+    }
+  } catch (error) {
+    if (!(error instanceof CodecError)) throw error;
+  }
+  return undefined;
+}
+
 function versionIn(head: Buffer): number {
   if (!isDumpFile(head)) throw new CodecError('the file is no dump of Redis or Valkey');
   const found = Number(/\d+$/.exec(head.toString('latin1'))?.[0]);
@@ -130,10 +170,10 @@ const atStart: Coming = { db: 0, expireAtMs: 0 };
 interface Step {
   /** undefined: the file is over. */
   readonly next: Coming | undefined;
-  readonly part?: DumpPart;
+  readonly part?: DumpPart | undefined;
 }
 
-function readPart(reader: RdbReader, next: Coming): Step {
+function readPart(reader: RdbReader, next: Coming, rdbVersion: number): Step {
   const code = reader.byte();
   const skipped = skippers[code];
   if (skipped !== undefined) {
@@ -146,17 +186,47 @@ function readPart(reader: RdbReader, next: Coming): Step {
     case codes.database:
       return { next: { db: reader.length(), expireAtMs: 0 } };
     case codes.expiryMs:
-      return { next: { ...next, expireAtMs: reader.instantMs() } };
+      return { next: { ...next, expireAtMs: storableExpiry(reader.instantMs()) } };
     case codes.expirySeconds:
-      return { next: { ...next, expireAtMs: reader.bytes(4).readInt32LE() * 1000 } };
-    case libraryCode: {
-      const library = sealed(new RdbWriter().byte(code).string(reader.string()));
-      return { next, part: { library } };
-    }
+      return {
+        next: { ...next, expireAtMs: storableExpiry(reader.bytes(4).readInt32LE() * 1000) },
+      };
+    case libraryCode:
+      return { next, part: { library: dumpedLibraries([reader.string()]) } };
+    case codes.prereleaseLibrary:
+      return { next, part: { library: dumpedLibraries([readPrereleaseLibrary(reader)]) } };
+    case codes.moduleData:
+      return { next, part: { ignored: `auxiliary data of the module type ${skipModule(reader)}` } };
+    case keyMetadataCode:
+      if (rdbVersion === valkeyVersion) {
+        skipSlotImport(reader);
+        return { next };
+      }
+      skipKeyMetadata(reader);
+      return { next, part: { ignored: 'module metadata attached to keys' } };
     default:
       if (code >= codes.lowest) throw reader.error(`has a part of the unknown kind ${code}`);
-      return { next: { ...next, expireAtMs: 0 }, part: { ...next, ...readKey(reader, code) } };
+      return { next: { ...next, expireAtMs: 0 }, part: readKey(reader, code, next, rdbVersion) };
   }
+}
+
+/** In a file only -1 means "never"; zero and other negative times are in the past. */
+function storableExpiry(atMs: number): number {
+  return atMs === -1 ? 0 : Math.min(Math.max(atMs, 1), u48Max);
+}
+
+/** Release candidates of Redis 7.0 stored the name and engine outside the source. */
+function readPrereleaseLibrary(reader: RdbReader): Buffer {
+  const [name, engine] = [reader.text(), reader.text()];
+  const hasDescription = reader.length() !== 0;
+  if (hasDescription) reader.string();
+  return Buffer.concat([Buffer.from(`#!${engine} name=${name}\n`, 'latin1'), reader.string()]);
+}
+
+/** The name and slot ranges of a Valkey slot migration. */
+function skipSlotImport(reader: RdbReader): void {
+  reader.string();
+  for (let bounds = 2 * reader.count(); bounds > 0; bounds -= 1) reader.length();
 }
 
 /** Facts about the writer, and what helps Redis only. */
@@ -164,20 +234,34 @@ const skippers: { readonly [code: number]: (reader: RdbReader) => void } = {
   [codes.fact]: (reader) => void [reader.string(), reader.string()],
   [codes.sizes]: (reader) => void [reader.length(), reader.length()],
   [codes.slotInfo]: (reader) => void [reader.length(), reader.length(), reader.length()],
-  [codes.idleTime]: (reader) => void reader.length(),
+  [codes.idleTime]: (reader) => void reader.longLength(),
   [codes.frequency]: (reader) => void reader.byte(),
 };
 
-function readKey(reader: RdbReader, code: number): Pick<DumpedKey, 'key' | 'dump'> {
+/** Returns undefined for an empty collection. */
+function readKey(
+  reader: RdbReader,
+  code: number,
+  { db, expireAtMs }: Coming,
+  rdbVersion: number,
+): DumpPart | undefined {
   const key = reader.string();
   const start = reader.at;
   try {
-    readValue(reader, code);
+    const value = readValue(reader, code, rdbVersion);
+    // The payload gets this server's version, under which a newer type code would be ambiguous.
+    const dump =
+      code > sharedTypeMax
+        ? dumped(value)
+        : sealed(new RdbWriter().byte(code).bytes(reader.since(start)));
+    return { db, key, expireAtMs, dump };
   } catch (error) {
+    if (error instanceof EmptyValue) return undefined;
+    if (error instanceof UnsupportedValue)
+      return { db, key, expireAtMs, unsupportedType: error.type };
     if (!(error instanceof CodecError)) throw error;
     throw new CodecError(`the value of ${JSON.stringify(key.toString())}: ${error.message}`);
   }
-  return { key, dump: sealed(new RdbWriter().byte(code).bytes(reader.since(start))) };
 }
 
 /** A longer part is taken for damage. */
@@ -214,15 +298,23 @@ export class DumpFileReader {
     if (this.#held.length - this.#at + this.#moreBytes >= this.#wantedBytes) yield* this.#parts();
   }
 
-  /** To be called behind the last piece. */
-  *finish(): Generator<DumpPart> {
+  /** True once the end marker and the checksum have been taken. */
+  get isComplete(): boolean {
+    const leftBytes = this.#held.length - this.#at + this.#moreBytes;
+    return this.#next === undefined && leftBytes >= crcBytes;
+  }
+
+  /** Call after the last piece, or once `isComplete`. Returns the bytes that follow the dump. */
+  *finish(): Generator<DumpPart, Buffer> {
     yield* this.#parts();
     if (this.#next !== undefined) throw new CodecError('the file ends too early');
-    const sum = this.#held.subarray(this.#at, this.#at + crcBytes);
-    if ((this.#version ?? 0) < checksumSince || sum.equals(Buffer.alloc(crcBytes))) return;
-    if (!sum.equals(this.#crc.done())) {
+    const rest = this.#held.subarray(this.#at);
+    if ((this.#version ?? 0) < checksumSince) return rest;
+    const sum = rest.subarray(0, crcBytes);
+    if (!sum.equals(Buffer.alloc(crcBytes)) && !sum.equals(this.#crc.done())) {
       throw new CodecError('the file is damaged: its checksum is wrong');
     }
+    return rest.subarray(crcBytes);
   }
 
   *#parts(): Generator<DumpPart> {
@@ -240,7 +332,7 @@ export class DumpFileReader {
   }
 
   #step(reader: RdbReader, next: Coming): Step {
-    if (this.#version !== undefined) return readPart(reader, next);
+    if (this.#version !== undefined) return readPart(reader, next, this.#version);
     this.#version = versionIn(reader.bytes(headBytes));
     return { next };
   }

@@ -13,6 +13,14 @@ import { type ByteReader, CodecError } from '../base/byte-reader.ts';
 import { mapKey } from '../base/bytes.ts';
 import { nothing } from '../base/later.ts';
 import { crc64Of } from './crc64.ts';
+import {
+  readExpiringListpack,
+  readExpiringTable,
+  readModuleName,
+  rejectArray,
+  rejectModuleValue,
+  skipKeyMetadata,
+} from './extensions.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './packed-lists.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
@@ -23,13 +31,18 @@ import type { RdbValue } from './value.ts';
 export const version = 10;
 /** The latest versions of Redis and of Valkey, which began anew at 80. */
 const redisMax = 14;
-const valkeyVersion = 80;
+export const valkeyVersion = 80;
 /** The version and the checksum. */
 export const footerBytes = 10;
 
 const codes = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, stream: 19 } as const;
 
 export const libraryCode = 245;
+/** Precedes the type of a key that has module metadata. Valkey uses the code for slot imports. */
+export const keyMetadataCode = 243;
+
+/** A collection without elements. Redis skips these in a file and rejects them in RESTORE. */
+export class EmptyValue extends CodecError {}
 
 /** `goesOn`: called with each step. */
 export function dumped(value: RdbValue, goesOn: () => void = nothing): Buffer {
@@ -94,17 +107,24 @@ export function isDump(bytes: Buffer): boolean {
 export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue {
   const reader = new RdbReader(bytes, bytes.length - footerBytes);
   reader.goesOn = goesOn;
-  const value = readValue(reader, reader.byte());
+  let code = reader.byte();
+  if (code === keyMetadataCode) {
+    skipKeyMetadata(reader);
+    code = reader.byte();
+  }
+  const value = readValue(reader, code, bytes.readUInt16LE(bytes.length - footerBytes));
   reader.finish();
   return value;
 }
 
-/** `code`: its type. */
-export function readValue(reader: RdbReader, code: number): RdbValue {
-  const read = readers[code];
-  if (read === undefined) {
-    throw reader.error(`has ${unsupported[code] ?? `the unknown type ${code}`}`);
-  }
+/** The last type that Redis and Valkey encode in the same way. */
+export const sharedTypeMax = 21;
+
+/** `code`: its type; `rdbVersion`: the version of the file or payload. */
+export function readValue(reader: RdbReader, code: number, rdbVersion: number): RdbValue {
+  const isValkeyType = rdbVersion === valkeyVersion && code > sharedTypeMax;
+  const read = (isValkeyType ? valkeyReaders : readers)[code];
+  if (read === undefined) throw reader.error(`has the unknown type ${code}`);
   return read(reader);
 }
 
@@ -119,23 +139,24 @@ export function restoredLibraries(bytes: Buffer): readonly Buffer[] {
   return sources;
 }
 
-const expiringFields = 'a hash whose fields expire, which is not supported';
-const module = 'a value of a module, which is not supported';
+type Readers = { readonly [code: number]: (reader: RdbReader) => RdbValue };
 
-/** What an operator may have in a Redis or Valkey, and has to do without here. */
-const unsupported: { readonly [code: number]: string } = {
-  ...{ 6: module, 7: module },
-  ...{ 22: expiringFields, 23: expiringFields, 24: expiringFields, 25: expiringFields },
-  28: 'an array, which is not supported',
+const valkeyReaders: Readers = {
+  22: (reader) => hash(reader, readExpiringTable(reader, true)),
 };
 
-const readers: { readonly [code: number]: (reader: RdbReader) => RdbValue } = {
+const readers: Readers = {
   0: (reader) => ({ type: 'string', bytes: reader.string() }),
   1: (reader) => list(reader, texts(reader, reader.count())),
   2: (reader) => set(reader, texts(reader, reader.count())),
   3: (reader) => scored(reader, () => reader.writtenDouble()),
   4: (reader) => hash(reader, texts(reader, reader.count() * 2)),
   5: (reader) => scored(reader, () => reader.double()),
+  6: (reader) => {
+    // Only the module itself can tell where a value in this pre-release format ends.
+    throw reader.error(`has the module type ${readModuleName(reader)}, which cannot be skipped`);
+  },
+  7: rejectModuleValue,
   9: (reader) => hash(reader, readZipmap(reader.string()).map(mapKey)),
   10: (reader) => list(reader, readZiplist(reader.string()).map(mapKey)),
   11: (reader) => set(reader, readIntset(reader.string())),
@@ -149,9 +170,19 @@ const readers: { readonly [code: number]: (reader: RdbReader) => RdbValue } = {
   19: (reader) => ({ type: 'stream', ...readStream(reader, 2) }),
   20: (reader) => set(reader, readListpack(reader.string()).map(mapKey)),
   21: (reader) => ({ type: 'stream', ...readStream(reader, 3) }),
+  22: (reader) => hash(reader, readExpiringTable(reader, false)),
+  23: (reader) => hash(reader, readExpiringListpack(reader)),
+  24: (reader) => hash(reader, readExpiringTable(afterEarliestExpiry(reader), false)),
+  25: (reader) => hash(reader, readExpiringListpack(afterEarliestExpiry(reader))),
   26: (reader) => ({ type: 'stream', ...readStream(reader, 4) }),
   27: (reader) => ({ type: 'stream', ...readStream(reader, 5) }),
+  28: rejectArray,
 };
+
+function afterEarliestExpiry(reader: RdbReader): RdbReader {
+  reader.instantMs();
+  return reader;
+}
 
 function texts(reader: RdbReader, count: number): readonly string[] {
   reader.need(count);
@@ -228,7 +259,7 @@ function pairs(
 
 /** A key without elements is no key. */
 function some<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
-  if (elements.length === 0) throw reader.error('has no elements');
+  if (elements.length === 0) throw new EmptyValue(reader.error('has no elements').message);
   return elements;
 }
 

@@ -20,10 +20,20 @@ export function readListpack(bytes: Buffer): readonly Buffer[] {
   for (let first = reader.byte(); first !== end; first = reader.byte()) {
     const start = reader.at - 1;
     elements.push(listpackElement(reader, first));
-    reader.bytes(backwardsBytes(reader.at - start));
+    skipBackLength(reader, reader.at - start);
   }
   reader.finish();
   return elements;
+}
+
+/**
+ * Lengths of exactly 2^14 - 1, 2^21 - 1 and 2^28 - 1 have two encodings: older servers pad them
+ * with a leading zero byte, Redis 8.8 and Valkey 9.1 do not.
+ */
+function skipBackLength(reader: ByteReader, length: number): void {
+  const padded = backwardsBytes(length);
+  const isUnpadded = reader.byte() !== 0 && length === 128 ** (padded - 1) - 1;
+  reader.bytes(padded - (isUnpadded ? 2 : 1));
 }
 
 function listpackElement(reader: ByteReader, first: number): Buffer {

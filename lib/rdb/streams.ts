@@ -18,6 +18,7 @@ import {
   type RdbGroup,
   type RdbPending,
   type RdbStream,
+  releasedConsumer,
 } from './value.ts';
 
 type Entry = RdbStream['entries'][number];
@@ -125,18 +126,26 @@ function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
     ]),
   );
   const pending: RdbPending[] = [];
-  const consumers = listOf(reader, () => {
-    const consumer = reader.text();
-    const seenAtMs = cut(reader.instantMs());
-    if (form > 2) reader.instantMs();
-    for (const id of listOf(reader, () => mapKey(reader.bytes(idBytes)))) {
+  const readPending = (consumer: string): number => {
+    const ids = listOf(reader, () => mapKey(reader.bytes(idBytes)));
+    for (const id of ids) {
       const delivery = deliveries.get(id);
       if (delivery === undefined) throw reader.error('has an entry that was not delivered');
       pending.push({ id, consumer, ...delivery });
     }
+    return ids.length;
+  };
+  const consumers = listOf(reader, () => {
+    const consumer = reader.text();
+    const seenAtMs = cut(reader.instantMs());
+    if (form > 2) reader.instantMs();
+    readPending(consumer);
     return { name: consumer, seenAtMs };
   });
-  if (form > 4 && reader.length() > 0) throw reader.error('has entries given back by XNACK');
+  const released = form > 4 ? readPending(releasedConsumer) : 0;
+  if (released > 0 && !consumers.some((consumer) => consumer.name === releasedConsumer)) {
+    consumers.push({ name: releasedConsumer, seenAtMs: 0 });
+  }
   const entriesRead = read === unknownCount ? undefined : cut(read);
   return { name, lastId, entriesRead, pending, consumers };
 }

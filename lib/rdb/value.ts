@@ -40,6 +40,9 @@ export interface RdbGroup {
   readonly consumers: readonly { readonly name: string; readonly seenAtMs: number }[];
 }
 
+/** Owns the pending entries that XNACK released. Redis shows them under this name too. */
+export const releasedConsumer = '';
+
 export interface RdbPending {
   readonly id: EntryId;
   readonly consumer: string;

@@ -195,21 +195,20 @@ describe('a dump', () => {
 
   it('says what it is that is not supported', () => {
     for (const [type, what] of [
-      [7, 'a value of a module'],
-      [22, 'a hash whose fields expire'],
-      [25, 'a hash whose fields expire'],
+      [7, 'module type AAAAAAAAA'],
+      [28, 'array'],
       [99, 'the unknown type 99'],
     ] as const) {
       expect(() => restored(payload(type, Buffer.alloc(9)))).to.throw(CodecError, what);
     }
   });
 
-  it('refuses entries without a consumer, which are not known here', () => {
+  it('keeps entries that XNACK released pending, under an unnamed consumer', () => {
     const dump = latestStream(
       'QAAAAAAAAAAAQEBYyk+4J+iAQAAKT7gn6IBAAAAAQAAAAAAAAABAAAAAAAAAAFAZEBkAQFwAQFpgQAAAaKf4D4pAAEA' +
         'DgAai1k7SaGt/w==',
     );
     expect(isDump(dump)).to.equal(true);
-    expect(() => restored(dump)).to.throw(CodecError, 'XNACK');
+    expect(restored(dump)).to.have.nested.property('groups[0].pending[0].consumer', '');
   });
 });

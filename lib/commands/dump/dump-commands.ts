@@ -5,6 +5,7 @@ import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { dumped, isDump, restored } from '../../rdb/dump.ts';
+import { UnsupportedValue } from '../../rdb/extensions.ts';
 import type { RdbCollection, RdbValue } from '../../rdb/value.ts';
 import type { Unit } from '../../units/unit.ts';
 import { keyText } from '../../units/unit.ts';
@@ -115,7 +116,9 @@ function valueIn({ ports }: Call, payload: Buffer): RdbValue {
     return restored(payload, ports.goesOn);
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
-    throw new RedisError(badData);
+    throw new RedisError(
+      error instanceof UnsupportedValue ? `${badData}: ${error.message}` : badData,
+    );
   }
 }
 

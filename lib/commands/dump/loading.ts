@@ -1,56 +1,100 @@
-/** DYN.LOAD: takes over the data in the dump file of a Redis, or of this server. */
-import { CodecError } from '../../base/byte-reader.ts';
+/** DYN.LOAD: imports a dump or an append-only file. */
 import { RedisError } from '../../base/errors.ts';
 import { ErrorReply, type Reply } from '../../protocol/reply.ts';
-import { DumpFileReader, type DumpPart } from '../../rdb/dump-file.ts';
+import type { UnsupportedKey } from '../../rdb/dump-file.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { corruptHere } from '../errors.ts';
+import type { Ports } from '../ports.ts';
+import { quoted } from '../shown-requests.ts';
 import { beside, unseen } from '../unseen.ts';
+import { replayAof } from './aof-replay.ts';
+import { LoadError, readSource, type SourcePart } from './source-reader.ts';
+import { type SourceChoice, selectSource } from './source-selection.ts';
 
-/** What is read from the disk at once. */
-const pieceBytes = 1024 * 1024;
+/** How many unsupported keys an error names, and how much of each name it shows. */
+const namedKeysMax = 20;
+const shownKeyBytesMax = 1024;
 /** Keys that are stored at the same time. Their bytes may be as many elements, each a record. */
 const roundKeys = 100;
 const roundBytes = 64 * 1024;
 const isThere = /^BUSYKEY|^ERR Library .* already exists$/;
 
+interface LoadOptions {
+  readonly choice: SourceChoice;
+  readonly replaces: boolean;
+  readonly skipsUnsupported: boolean;
+}
+
+function readOptions(args: readonly Buffer[]): LoadOptions {
+  const options = new Options(args, 1);
+  let choice: SourceChoice = 'newest';
+  let [replaces, skipsUnsupported] = [false, false];
+  while (!options.done) {
+    if (options.take('replace')) replaces = true;
+    else if (options.take('skipunsupported')) skipsUnsupported = true;
+    else if (choice !== 'newest') options.refuse();
+    else if (options.take('rdb')) choice = 'rdb';
+    else if (options.take('aof')) choice = 'aof';
+    else if (options.take('file')) choice = { path: options.value().toString() };
+    else options.refuse();
+  }
+  return { choice, replaces, skipsUnsupported };
+}
+
 /** Answers how many keys it has stored. */
 async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
-  const options = new Options(args, 1);
-  const replaces = options.take('replace');
-  if (!options.done) options.refuse();
-  const { files, members, settings } = call.ports;
-  members.requireAll('collections', 'DYN.LOAD');
-  const name = settings.text('dbfilename');
-  if (!(await files.names()).includes(name)) {
-    throw new RedisError(`ERR there is no file ${name} in dir`);
-  }
-  const parts = (): AsyncIterable<DumpPart> => partsIn(files.pieces(name, pieceBytes));
-  await check(parts(), settings.number('databases'));
-  const loader = new Loader(call, replaces);
-  for await (const part of parts()) await loader.add(part);
-  return loader.finish();
-}
-
-async function* partsIn(pieces: AsyncIterable<Buffer>): AsyncGenerator<DumpPart> {
-  const reader = new DumpFileReader();
-  for await (const piece of pieces) yield* reader.take(piece);
-  yield* reader.finish();
-}
-
-/** Nothing is stored unless all can be. */
-async function check(parts: AsyncIterable<DumpPart>, databases: number): Promise<void> {
+  const options = readOptions(args);
+  const { ports } = call;
+  ports.members.requireAll('collections', 'DYN.LOAD');
   try {
-    for await (const part of parts) {
-      if ('db' in part && part.db >= databases) {
-        throw new CodecError(`the file has keys in database ${part.db}: set databases to more`);
-      }
+    const source = await selectSource(ports, options.choice);
+    ports.system.log.notice('DYN.LOAD started', { files: source.paths });
+    const loader = new Loader(call, options.replaces);
+    if ((await check(ports, readSource(ports, source), options)) === 'valid') {
+      return await loader.load(readSource(ports, source));
     }
+    return await replayAof(call, source, async (parts) => {
+      await check(ports, parts(), options);
+      return loader.load(parts());
+    });
   } catch (error) {
-    if (!(error instanceof CodecError)) throw error;
+    if (!(error instanceof LoadError)) throw error;
     throw new RedisError(`ERR nothing was loaded: ${error.message}`);
   }
+}
+
+/** Throws a LoadError unless every key can be stored. Stops at the first logged command. */
+async function check(
+  ports: Ports,
+  parts: AsyncIterable<SourcePart>,
+  { skipsUnsupported }: LoadOptions,
+): Promise<'valid' | 'needs replay'> {
+  const named: string[] = [];
+  let unsupported = 0;
+  for await (const part of parts) {
+    if ('args' in part) return 'needs replay';
+    if (!('key' in part) || hasExpired(ports, part.expireAtMs)) continue;
+    if (part.db >= ports.settings.number('databases')) {
+      throw new LoadError(`the file has keys in database ${part.db}: set databases to more`);
+    }
+    if ('dump' in part || skipsUnsupported) continue;
+    unsupported += 1;
+    if (unsupported <= namedKeysMax) named.push(describeKey(part));
+  }
+  if (unsupported === 0) return 'valid';
+  const more = unsupported > named.length ? ` and ${unsupported - named.length} more` : '';
+  throw new LoadError(
+    `unsupported keys: ${named.join(', ')}${more}; add SKIPUNSUPPORTED to load the other keys`,
+  );
+}
+
+function hasExpired({ system }: Ports, expireAtMs: number): boolean {
+  return expireAtMs !== 0 && expireAtMs <= system.clock.wallMs();
+}
+
+function describeKey({ db, key, unsupportedType }: UnsupportedKey): string {
+  return `${quoted(key.subarray(0, shownKeyBytesMax))} in database ${db} (${unsupportedType})`;
 }
 
 type Request = readonly (string | Buffer)[];
@@ -62,32 +106,63 @@ class Loader {
   #round: { readonly db: number; readonly request: Request }[] = [];
   #roundBytes = 0;
   #stored = 0;
+  #existing = 0;
+  #expired = 0;
+  #unsupported = 0;
+  readonly #ignored = new Set<string>();
 
   constructor(call: Call, replaces: boolean) {
     this.#call = unseen(call);
     this.#replaces = replaces;
   }
 
-  async add(part: DumpPart): Promise<void> {
+  /** Returns the number of keys stored. */
+  async load(parts: AsyncIterable<SourcePart>): Promise<number> {
+    try {
+      for await (const part of parts) await this.#add(part);
+    } catch (error) {
+      throw error instanceof LoadError ? this.#interrupted(`ERR ${error.message}`) : error;
+    }
+    await this.#store();
+    const { log } = this.#call.ports.system;
+    for (const data of this.#ignored) log.warning(`DYN.LOAD ignored ${JSON.stringify(data)}`);
+    log.notice('DYN.LOAD finished', {
+      loaded: this.#stored,
+      existing: this.#existing,
+      expired: this.#expired,
+      unsupported: this.#unsupported,
+    });
+    return this.#stored;
+  }
+
+  async #add(part: SourcePart): Promise<void> {
+    if ('args' in part) throw new LoadError('the file changed while it was being loaded');
+    if ('ignored' in part) {
+      this.#ignored.add(part.ignored);
+      return;
+    }
     if ('library' in part) {
       const policy = this.#replaces ? 'REPLACE' : 'APPEND';
       const request = ['FUNCTION', 'RESTORE', part.library, policy];
       this.#check(await this.#run(0, 'function|restore', request));
       return;
     }
+    const { ports } = this.#call;
+    if (hasExpired(ports, part.expireAtMs)) {
+      this.#expired += 1;
+      return;
+    }
+    if ('unsupportedType' in part) {
+      this.#unsupported += 1;
+      ports.system.log.warning(`DYN.LOAD skipped the unsupported key ${describeKey(part)}`);
+      return;
+    }
     const { db, key, expireAtMs, dump } = part;
-    const { clock } = this.#call.ports.system;
-    if (expireAtMs !== 0 && expireAtMs <= clock.wallMs()) return;
     const replace = this.#replaces ? ['REPLACE'] : [];
     const request = ['RESTORE', key, String(expireAtMs), dump, 'ABSTTL', ...replace];
     this.#round.push({ db, request });
     this.#roundBytes += dump.length;
     if (this.#round.length >= roundKeys || this.#roundBytes >= roundBytes) await this.#store();
-  }
-
-  async finish(): Promise<number> {
-    await this.#store();
-    return this.#stored;
   }
 
   async #store(): Promise<void> {
@@ -96,7 +171,9 @@ class Loader {
     this.#roundBytes = 0;
     const restores = round.map(({ db, request }) => this.#restore(db, request));
     const replies = await Promise.all(restores);
-    this.#stored += replies.filter((reply) => !(reply instanceof ErrorReply)).length;
+    const refused = replies.filter((reply) => reply instanceof ErrorReply).length;
+    this.#stored += replies.length - refused;
+    this.#existing += refused;
     for (const reply of replies) this.#check(reply);
   }
 
@@ -117,7 +194,11 @@ class Loader {
   /** What is there already stays; that is no failure. */
   #check(reply: Reply | undefined): void {
     if (!(reply instanceof ErrorReply) || isThere.test(reply.text)) return;
-    throw new RedisError(`${reply.text} (${this.#stored} keys were loaded: try again)`);
+    throw this.#interrupted(reply.text);
+  }
+
+  #interrupted(reason: string): RedisError {
+    return new RedisError(`${reason} (${this.#stored} keys were loaded: try again)`);
   }
 }
 
@@ -127,7 +208,7 @@ export const loadCommand: Command = {
   name: 'dyn.load',
   arity: -1,
   flags: ['write', 'denyoom', 'admin', 'noscript', 'no_multi'],
-  summary: 'Take over the data in the dump file of a Redis, which lies in dir',
-  syntax: '[REPLACE]',
+  summary: 'Import the dump or append-only file of a Redis from dir',
+  syntax: '[RDB | AOF | FILE path] [REPLACE] [SKIPUNSUPPORTED]',
   handler: load,
 };

@@ -53,7 +53,9 @@ export class DiskFiles implements SmallFiles {
   }
 
   async *pieces(name: string, bytes: number): AsyncGenerator<Buffer> {
-    const file = await open(join(this.#directory, name), 'r');
+    const file = await open(join(this.#directory, name), 'r').catch((error: unknown) => {
+      throw storeError(error);
+    });
     try {
       for (;;) {
         const piece = Buffer.alloc(bytes);
@@ -281,6 +283,28 @@ export async function directoryBytes(path: string): Promise<number> {
     sum += file?.size ?? 0;
   }
   return sum;
+}
+
+export interface DirectoryEntry {
+  readonly name: string;
+  readonly isDirectory: boolean;
+  readonly modifiedAtMs: number;
+}
+
+/** Follows symbolic links. Empty if the directory does not exist. */
+export async function listDirectory(path: string): Promise<readonly DirectoryEntry[]> {
+  const entries: DirectoryEntry[] = [];
+  for (const name of await unlessAbsent(readdir(path), [])) {
+    // A broken link is still listed, so that reading it reports the problem.
+    const found = await stat(join(path, name)).catch(() => undefined);
+    const modifiedAtMs = found?.mtimeMs ?? Number.POSITIVE_INFINITY;
+    entries.push({ name, isDirectory: found?.isDirectory() === true, modifiedAtMs });
+  }
+  return entries;
+}
+
+export function removeDirectory(path: string): Promise<void> {
+  return unlessAbsent(rm(path, { recursive: true, force: true }), undefined);
 }
 
 export async function exists(path: string): Promise<boolean> {

@@ -1,0 +1,160 @@
+/**
+ * String, sorted set and slot commands that Redis 8 and Valkey 9 write to an AOF and Redis 7.0
+ * lacks. A conditional command is logged only if its condition held, so conditions are dropped.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { RedisError, syntaxError } from '../../base/errors.ts';
+import { hashable } from '../../base/hashable.ts';
+import { after } from '../../base/later.ts';
+import { highestOf } from '../../base/lists.ts';
+import { valueOfScore } from '../../collections/scores.ts';
+import { pageKeysMax } from '../../coordinator/common/coordinator.ts';
+import { ok, type Reply } from '../../protocol/reply.ts';
+import { slotOf } from '../../ring/slots.ts';
+import { lookUp, update } from '../access.ts';
+import { argument, clampedInteger, integerWithin } from '../arguments.ts';
+import type { Call, Handler } from '../command.ts';
+import { countedKeys } from '../command-index.ts';
+import { anyElementsOf, replaceElements, together } from '../elements.ts';
+import { readEach } from '../fan-out.ts';
+import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
+
+export function addNewerCommands(table: ReplayTable): void {
+  const [set, del] = [table.handlerOf('set'), table.handlerOf('del')];
+  table.rewrite('set', (args) => {
+    const at = args.findIndex((word, index) => index > 2 && /^ifd?(eq|ne)$/.test(keyword(word)));
+    return at < 0 ? args : args.toSpliced(at, 2);
+  });
+  for (const name of ['delex', 'delifeq']) {
+    table.add(name, -2, (call, args) => del(call, request('del', argument(args, 1))));
+  }
+  table.add('msetex', -4, async (call, args) => {
+    const end = 2 + 2 * integerWithin(argument(args, 1), 1, (args.length - 2) / 2, syntaxError);
+    const expiry = args.slice(end).filter((word) => !/^[nx]x$/.test(keyword(word)));
+    for (let at = 2; at < end; at += 2) {
+      await set(call, [...request('set'), ...args.slice(at, at + 2), ...expiry]);
+    }
+    return ok;
+  });
+  table.wrap('bitop', (original) => (call, args) => {
+    const operator = bitOperators.get(keyword(args[1]));
+    return (operator === undefined ? original : bitop(operator))(call, args);
+  });
+  for (const name of ['zunionstore', 'zinterstore']) {
+    table.wrap(name, (original) => (call, args) => {
+      const options = args.slice(3 + countedKeys(args, 2).length);
+      return (options.map(keyword).includes('count') ? storeCounts : original)(call, args);
+    });
+  }
+  table.wrap('pfcount', (original) => cachingCount(original, table.handlerOf('setrange')));
+  // TRIMSLOTS RANGES count first last [first last ...]
+  table.add('trimslots', -5, (call, args) => deleteSlots(call, args.slice(3)));
+}
+
+/** Redis logs PFCOUNT because it caches the result in bytes 8 to 15 of the value. */
+function cachingCount(pfcount: Handler, setrange: Handler): Handler {
+  return together(
+    (args) => args.slice(1),
+    (call, args) =>
+      after(pfcount(call, args), (count) => {
+        const key = argument(args, 1);
+        if (args.length > 2 || typeof count !== 'number') return count;
+        const cache = Buffer.alloc(8);
+        cache.writeBigUInt64LE(BigInt(count));
+        return after(lookUp(call, key), (value) =>
+          value === undefined
+            ? count
+            : after(setrange(call, request('setrange', key, 8, cache)), () => count),
+        );
+      }),
+  );
+}
+
+/** Combines a byte of the first source with the bits set in any, and in several, of the others. */
+type BitOperator = (first: number, any: number, several: number) => number;
+
+const bitOperators = new Map<string, BitOperator>([
+  ['diff', (first, any) => first & ~any],
+  ['diff1', (first, any) => ~first & any],
+  ['andor', (first, any) => first & any],
+  ['one', (first, any, several) => (first ^ any) & ~several],
+]);
+
+function bitop(operator: BitOperator): Handler {
+  return together(
+    (args) => args.slice(2),
+    (call, args) =>
+      after(
+        readEach(call, args.slice(3), (key) => lookUp(call, key)),
+        (found) => {
+          const bytes = combineBits(
+            operator,
+            found.map((value) => value?.bytes ?? emptyBytes),
+          );
+          const change =
+            bytes.length === 0
+              ? ({ kind: 'delete' } as const)
+              : ({ kind: 'set', bytes, expireAtMs: 0 } as const);
+          return after(update(call, argument(args, 2), change), () => ok);
+        },
+      ),
+  );
+}
+
+function combineBits(operator: BitOperator, sources: Args): Buffer {
+  const [first = emptyBytes, ...others] = sources;
+  const result = Buffer.alloc(highestOf(sources, ({ length }) => length));
+  for (let at = 0; at < result.length; at += 1) {
+    let any = 0;
+    let several = 0;
+    for (const source of others) {
+      several |= any & (source[at] ?? 0);
+      any |= source[at] ?? 0;
+    }
+    result[at] = operator(first[at] ?? 0, any, several);
+  }
+  return result;
+}
+
+/** AGGREGATE COUNT: a member's score is the sum of the weights of the sets that contain it. */
+const storeCounts = together(
+  (args) => [argument(args, 1), ...countedKeys(args, 2)],
+  (call, args) => {
+    const name = keyword(args[0]);
+    const keys = countedKeys(args, 2);
+    const options = args.slice(3 + keys.length).map(keyword);
+    const weightsAt = options.lastIndexOf('weights') + 1;
+    const totals = new Map<string, { member: string; score: number; sets: number }>();
+    for (const [at, key] of keys.entries()) {
+      const weight =
+        weightsAt === 0 ? 1 : Number(options[weightsAt + at]?.replace(/inf.*/, 'Infinity'));
+      if (Number.isNaN(weight)) throw new RedisError(syntaxError);
+      for (const { name: member } of anyElementsOf(call, key) ?? []) {
+        const { score = 0, sets = 0 } = totals.get(hashable(member)) ?? {};
+        totals.set(hashable(member), { member, score: score + weight || 0, sets: sets + 1 });
+      }
+    }
+    const members = [...totals.values()]
+      .filter(({ sets }) => name === 'zunionstore' || sets === keys.length)
+      .map(({ member, score }) => [member, valueOfScore(score)] as const);
+    return replaceElements(call, argument(args, 1), 'sortedSet', members, { letter: 'z', name });
+  },
+);
+
+/** Deletes the keys of slots that a cluster node has handed over. `bounds`: inclusive pairs. */
+async function deleteSlots({ coordinator, ports }: Call, bounds: Args): Promise<Reply> {
+  const limits = bounds.map((bound) => clampedInteger(bound));
+  const isDeleted = (slot: number): boolean =>
+    limits.some((first, at) => at % 2 === 0 && slot >= first && slot <= (limits[at + 1] ?? -1));
+  for (let db = 0; db < ports.settings.number('databases'); db += 1) {
+    if ((await coordinator.counts(db, 'whole ring')).keys === 0) continue;
+    let cursor = 0n;
+    do {
+      const page = await coordinator.scan(db, cursor, pageKeysMax, 'whole ring');
+      const keys = page.keys.filter((key) => isDeleted(slotOf(key)));
+      await Promise.all(keys.map((key) => coordinator.update(db, key, { kind: 'delete' })));
+      cursor = page.cursor;
+    } while (cursor !== 0n);
+  }
+  return ok;
+}

@@ -1,0 +1,146 @@
+/**
+ * How the keys of an AOF are represented on the scratch node, and the way back.
+ *
+ * - No key may expire during replay, because a later command may extend or read it. Every expiry
+ *   time is therefore postponed by a fixed amount.
+ * - SWAPDB only changes a mapping of database numbers.
+ * - A key of an unsupported type is a placeholder string that names the type, so that the log can
+ *   still delete, rename, overwrite or expire it.
+ */
+
+import { CodecError } from '../../base/byte-reader.ts';
+import { u48Max } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { after } from '../../base/later.ts';
+import { ok } from '../../protocol/reply.ts';
+import { dumped, isDump, restored } from '../../rdb/dump.ts';
+import type { DumpedKey, UnsupportedKey } from '../../rdb/dump-file.ts';
+import { hashWithFieldExpiry, UnsupportedValue } from '../../rdb/extensions.ts';
+import { argument, clampedInteger, expiryForms } from '../arguments.ts';
+import type { Ports } from '../ports.ts';
+import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
+
+/** Longer than any replay takes. */
+const replayMsMax = 365 * 24 * 3600 * 1000;
+/** Commands with an expiry time as their second argument, and its unit in milliseconds. */
+const expiryUnits = {
+  expire: 1000,
+  expireat: 1000,
+  setex: 1000,
+  pexpire: 1,
+  pexpireat: 1,
+  psetex: 1,
+};
+const optionUnits = new Map(
+  Object.entries(expiryForms).map(([name, { unitMs }]) => [name, unitMs]),
+);
+
+export class ReplayKeyspace {
+  /** A random prefix that tells placeholders from user data. */
+  readonly marker: string;
+  /** A whole number of seconds. */
+  readonly #postponementMs: number;
+  /** Indexed by the database number in the log. */
+  readonly #scratchDbs: number[];
+
+  constructor({ system, settings }: Ports) {
+    this.marker = system.random.bytes(16).toString('hex');
+    this.#postponementMs = Math.ceil(system.clock.wallMs() / 1000) * 1000 + replayMsMax;
+    this.#scratchDbs = Array.from({ length: settings.number('databases') }, (_, db) => db);
+  }
+
+  scratchDb(db: number): number {
+    const mapped = this.#scratchDbs[db];
+    if (mapped !== undefined) return mapped;
+    throw new RedisError(`ERR the file uses database ${db}: set databases to more`);
+  }
+
+  placeholder(type: string): Buffer {
+    return Buffer.from(this.marker + type);
+  }
+
+  placeholderDump(type: string): Buffer {
+    return dumped({ type: 'string', bytes: this.placeholder(type) });
+  }
+
+  /** Converts a key of the scratch node into the key that the log describes. */
+  decode({ db, key, expireAtMs, dump }: DumpedKey): DumpedKey | UnsupportedKey {
+    const isPostponed = expireAtMs !== 0 && expireAtMs !== u48Max;
+    const decoded = {
+      db: this.#scratchDbs[db] === db ? db : this.#scratchDbs.indexOf(db),
+      key,
+      expireAtMs: isPostponed ? Math.max(1, expireAtMs - this.#postponementMs) : expireAtMs,
+    };
+    if (!dump.includes(this.marker)) return { ...decoded, dump };
+    const value = restored(dump);
+    const unsupportedType =
+      value.type === 'string'
+        ? value.bytes.toString('latin1', this.marker.length, 200)
+        : hashWithFieldExpiry;
+    return { ...decoded, unsupportedType };
+  }
+
+  /** Adapts the commands themselves, so that scripts in the log get the same treatment. */
+  install(table: ReplayTable): void {
+    for (const [name, unitMs] of Object.entries(expiryUnits)) {
+      table.rewrite(name, (args) => this.#postpone(args, 2, unitMs));
+    }
+    table.rewrite('set', (args) => this.#postponeOption(args, 3));
+    table.rewrite('getex', (args) => this.#postponeOption(args, 2));
+    for (const name of ['restore', 'restore-asking']) {
+      table.rewrite(name, (args) => (keyword(args[2]) === '0' ? args : this.#postpone(args, 2, 1)));
+    }
+    for (const [name, unitMs] of Object.entries({ ttl: 1000, pttl: 1 })) {
+      table.wrap(
+        name,
+        (original) => (call, args) =>
+          after(original(call, args), (ttl) =>
+            typeof ttl === 'number' && ttl > 0
+              ? Math.max(0, ttl - this.#postponementMs / unitMs)
+              : ttl,
+          ),
+      );
+    }
+    table.rewrite('select', (args) => this.#mapDb(args, 1));
+    table.rewrite('move', (args) => this.#mapDb(args, 2));
+    table.rewrite('copy', (args) => {
+      const at = args.findLastIndex((word) => keyword(word) === 'db');
+      return at > 2 && at + 1 < args.length ? this.#mapDb(args, at + 1) : args;
+    });
+    table.add('swapdb', 3, ({ unit }, args) => {
+      const [a = 0, b = 0] = args.slice(1).map((db) => clampedInteger(db));
+      if (unit !== undefined) throw new RedisError('ERR SWAPDB cannot be replayed in a script');
+      [this.#scratchDbs[a], this.#scratchDbs[b]] = [this.scratchDb(b), this.scratchDb(a)];
+      return ok;
+    });
+  }
+
+  /** The payload of a logged RESTORE, or a placeholder if its type is unsupported. */
+  restorable(payload: Buffer): Buffer {
+    try {
+      if (isDump(payload)) restored(payload);
+    } catch (error) {
+      if (error instanceof UnsupportedValue) return this.placeholderDump(error.type);
+      if (!(error instanceof CodecError)) throw error;
+    }
+    return payload;
+  }
+
+  #mapDb(args: Args, at: number): Args {
+    return args.toSpliced(at, 1, ...request(this.scratchDb(clampedInteger(argument(args, at)))));
+  }
+
+  #postpone(args: Args, at: number, unitMs: number): Args {
+    const time = Math.min(Math.max(clampedInteger(argument(args, at)), 0), u48Max);
+    return args.toSpliced(at, 1, ...request(time + this.#postponementMs / unitMs));
+  }
+
+  #postponeOption(args: Args, from: number): Args {
+    for (let at = from; at + 1 < args.length; at += 1) {
+      const unitMs = optionUnits.get(keyword(args[at]));
+      if (unitMs !== undefined)
+        return this.#postponeOption(this.#postpone(args, at + 1, unitMs), at + 2);
+    }
+    return args;
+  }
+}

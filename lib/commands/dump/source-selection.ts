@@ -1,0 +1,174 @@
+/**
+ * Chooses the files that DYN.LOAD reads. As in Redis, an AOF takes precedence over a dump, unless
+ * the dump was created after the last write to the AOF. When neither can be shown to hold the
+ * newer data, the operator must choose.
+ */
+import { CodecError } from '../../base/byte-reader.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { createdAtMs, isOwnFile } from '../../rdb/dump-file.ts';
+import type { DirectoryEntry } from '../../storage/level/disk-files.ts';
+import { scratchDirectory } from '../aof-support.ts';
+import type { Ports } from '../ports.ts';
+import { parseManifest } from './aof-manifest.ts';
+import { fileError, LoadError, readSource, type Source } from './source-reader.ts';
+
+export type SourceChoice = Source['format'] | 'newest' | { readonly path: string };
+
+const manifestBytesMax = 1024 * 1024;
+/** Covers the auxiliary fields at the start of a dump. */
+const headBytes = 1024;
+/** Redis records the creation time of a dump shortly after the fork that fixes its contents. */
+const forkMarginMs = 1000;
+/** No AOF is older than Redis. */
+const firstReleaseMs = Date.UTC(2009, 0);
+const multiPartName = /\.\d+\.(base\.(rdb|aof)|incr\.aof)$/;
+
+export async function selectSource(ports: Ports, choice: SourceChoice): Promise<Source> {
+  if (typeof choice === 'object') return sourceAt(ports, choice.path);
+  const dump = ports.settings.text('dbfilename');
+  if (choice === 'rdb') return sourceAt(ports, dump);
+  const configured = await configuredAof(ports);
+  const path = configured ?? (await discoverAof(ports, ''));
+  if (path === undefined && choice === 'aof') {
+    throw new RedisError('ERR there is no append-only file in dir');
+  }
+  if (path === undefined) return sourceAt(ports, dump);
+  const aof: Source = { ...(await sourceAt(ports, path)), format: 'aof' };
+  if (choice === 'aof' || path === dump || (await entryAt(ports, dump)) === undefined) return aof;
+  const head = await readHead(ports, dump, headBytes);
+  const isOwn = isOwnFile(head);
+  if (!isOwn && (await endsBefore(ports, aof, createdAtMs(head)))) return sourceAt(ports, dump);
+  // A dump of this server, or an AOF under another name, may be an unrelated data set. An empty
+  // AOF is what Redis creates when it is restarted with `appendonly yes` on top of a dump.
+  if (!isOwn && configured !== undefined && !(await isEmpty(ports, aof))) return aof;
+  throw new LoadError(
+    `dir holds both ${JSON.stringify(dump)} and ${JSON.stringify(path)}: ` +
+      'choose with DYN.LOAD RDB or DYN.LOAD AOF',
+  );
+}
+
+async function isEmpty(ports: Ports, source: Source): Promise<boolean> {
+  for await (const part of readSource(ports, source)) if (!('ignored' in part)) return false;
+  return true;
+}
+
+/** True if the last write to the AOF certainly preceded `atMs`. */
+async function endsBefore(ports: Ports, { paths }: Source, atMs = 0): Promise<boolean> {
+  let modifiedAtMs = 0;
+  for (const path of paths) {
+    modifiedAtMs = Math.max(modifiedAtMs, (await entryAt(ports, path))?.modifiedAtMs ?? atMs);
+  }
+  // Some archivers reset modification times. A file cannot be older than its own preamble.
+  const begunAtMs = createdAtMs(await readHead(ports, paths[0] ?? '', headBytes)) ?? firstReleaseMs;
+  const latestMs = modifiedAtMs + forkMarginMs;
+  return begunAtMs <= latestMs && latestMs < atMs;
+}
+
+async function configuredAof(ports: Ports): Promise<string | undefined> {
+  const name = ports.settings.text('appendfilename');
+  const manifest = `${name}.manifest`;
+  for (const path of [joined(ports.settings.text('appenddirname'), manifest), manifest, name]) {
+    if (isInsideDir(path) && (await entryAt(ports, path)) !== undefined) return path;
+  }
+  return undefined;
+}
+
+/** Looks for an AOF under any name: in a directory, or as a manifest one level below it. */
+async function discoverAof(ports: Ports, directory: string): Promise<string | undefined> {
+  const paths: string[] = [];
+  for (const { name, isDirectory } of await list(ports, directory)) {
+    const path = joined(directory, name);
+    if (!isDirectory) paths.push(path);
+    else if (name !== scratchDirectory) {
+      // Unrelated directories such as lost+found may be unreadable.
+      for (const inner of await list(ports, path).catch(() => [])) {
+        const isPart = inner.name.endsWith('.manifest') || multiPartName.test(inner.name);
+        if (isPart) paths.push(joined(path, inner.name));
+      }
+    }
+  }
+  const found = paths.filter(
+    (path) =>
+      /\.(manifest|aof)$/.test(path) &&
+      !multiPartName.test(path) &&
+      !/(^|\/)temp-[^/]*$/.test(path),
+  );
+  if (found.length > 1) {
+    throw new LoadError(`there are several AOFs, ${JSON.stringify(found)}: use DYN.LOAD FILE`);
+  }
+  const orphan = paths.find((path) => multiPartName.test(path));
+  if (found.length === 0 && orphan !== undefined) {
+    throw new LoadError(`the manifest for ${JSON.stringify(orphan)} is missing`);
+  }
+  return found[0];
+}
+
+/** `path` names a dump, an AOF, a manifest, or the directory of a manifest. */
+async function sourceAt(ports: Ports, path: string): Promise<Source> {
+  if (!isInsideDir(path))
+    throw new RedisError('ERR the path must be relative to dir and inside it');
+  const entry = await entryAt(ports, path);
+  if (entry === undefined) throw new RedisError(`ERR there is no file ${path} in dir`);
+  if (entry.isDirectory) {
+    const inner = await discoverAof(ports, path);
+    if (inner === undefined) throw new RedisError(`ERR there is no append-only file in ${path}`);
+    return sourceAt(ports, inner);
+  }
+  if (path.endsWith('.manifest')) return { format: 'aof', paths: await listedFiles(ports, path) };
+  return { format: path.endsWith('.aof') ? 'aof' : 'rdb', paths: [path] };
+}
+
+async function listedFiles(ports: Ports, manifest: string): Promise<readonly string[]> {
+  const bytes = await readHead(ports, manifest, manifestBytesMax + 1);
+  const directory = joined(...segmentsOf(manifest).slice(0, -1));
+  const present = new Set((await list(ports, directory)).map(({ name }) => name));
+  try {
+    if (bytes.length > manifestBytesMax) throw new CodecError('the manifest exceeds 1 MB');
+    return parseManifest(bytes).map((name) => {
+      if (present.has(name)) return joined(directory, name);
+      // When Redis 7 upgrades a single-file AOF, it writes the manifest before it moves the file.
+      if (name === ports.settings.text('appendfilename')) return name;
+      throw new CodecError(`the listed file ${JSON.stringify(name)} is missing`);
+    });
+  } catch (error) {
+    throw fileError(manifest, error);
+  }
+}
+
+async function entryAt(ports: Ports, path: string): Promise<DirectoryEntry | undefined> {
+  const segments = segmentsOf(path);
+  const entries = await list(ports, joined(...segments.slice(0, -1)));
+  return entries.find(({ name }) => name === segments.at(-1));
+}
+
+async function list({ aof, files }: Ports, directory: string): Promise<readonly DirectoryEntry[]> {
+  try {
+    if (aof !== undefined) return await aof.list(directory);
+    const names = directory === '' ? await files.names() : [];
+    return names.map((name) => ({ name, isDirectory: false, modifiedAtMs: 0 }));
+  } catch (error) {
+    throw fileError(directory, error);
+  }
+}
+
+async function readHead({ files }: Ports, path: string, bytes: number): Promise<Buffer> {
+  try {
+    for await (const piece of files.pieces(path, bytes)) return piece;
+    return emptyBytes;
+  } catch (error) {
+    throw fileError(path, error);
+  }
+}
+
+function isInsideDir(path: string): boolean {
+  return !path.startsWith('/') && !path.includes('\0') && !segmentsOf(path).includes('..');
+}
+
+function segmentsOf(path: string): readonly string[] {
+  return path.split('/').filter((segment) => segment !== '' && segment !== '.');
+}
+
+function joined(...paths: readonly string[]): string {
+  return paths.flatMap(segmentsOf).join('/');
+}
