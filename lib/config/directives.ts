@@ -158,6 +158,27 @@ export const directives: readonly OwnDirective[] = [
     summary: 'The file in dir that SAVE and BGSAVE write, and DYN.LOAD reads.',
   },
   {
+    name: 'appendfilename',
+    default: 'appendonly.aof',
+    mutable: true,
+    ...word,
+    summary: 'Base name of the Redis append-only file that DYN.LOAD reads.',
+  },
+  {
+    name: 'appenddirname',
+    default: 'appendonlydir',
+    mutable: true,
+    ...word,
+    summary: 'Subdirectory of dir with the multi-part append-only file that DYN.LOAD reads.',
+  },
+  {
+    name: 'aof-load-truncated',
+    default: 'yes',
+    mutable: true,
+    ...yesNo,
+    summary: 'Let DYN.LOAD accept an append-only file whose last command is incomplete.',
+  },
+  {
     name: 'salvage',
     default: 'no',
     ...yesNo,

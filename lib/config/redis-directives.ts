@@ -49,7 +49,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
     activerehashing: 'yes',
     'always-show-logo': 'no',
     'aof-disable-auto-gc': 'no',
-    'aof-load-truncated': 'yes',
     'aof-rewrite-incremental-fsync': 'yes',
     'aof-timestamp-enabled': 'no',
     'aof-use-rdb-preamble': 'yes',
@@ -169,8 +168,6 @@ export const directivesWithoutEffect: readonly Directive[] = [
   }),
   ...alike(word, {
     'aof-rewrite-cpulist aof_rewrite_cpulist': '',
-    appenddirname: 'appendonlydir',
-    appendfilename: 'appendonly.aof',
     'bgsave-cpulist bgsave_cpulist': '',
     'bio-cpulist bio_cpulist': '',
     'cluster-announce-human-nodename': '',
