@@ -38,6 +38,7 @@ const inheritedDirectives = [
 ];
 
 const noSockets: Sockets = {
+  resolve: async () => [],
   listen: async ({ port }) => ({ port, close: async () => {} }),
   connect: () => ({
     remoteHost: '',
@@ -123,7 +124,7 @@ export class ScratchNodes implements AofSupport {
       clients,
       traffic: clients,
       pubsub: new PubSub(),
-      users: new Users(config, system.hashes, catalogue, undefined),
+      users: new Users(config, system, catalogue, undefined),
       version,
       clientPort: config.number('port'),
       process: () => ({ ...facts(), configFile: '' }),

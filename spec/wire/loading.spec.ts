@@ -162,6 +162,12 @@ describe('DYN.LOAD', () => {
     expect(await ask('GET n')).to.equal('2');
   });
 
+  it('wraps the index of LSET as newer servers do', async () => {
+    write('appendonly.aof', log('RPUSH l a b', 'LSET l 9223372036854775807 c'));
+    expect(await ask('DYN.LOAD')).to.equal(1);
+    expect(await ask('LRANGE l 0 -1')).to.deep.equal(['a', 'c']);
+  });
+
   it('deletes the slots that a cluster node gave away', async () => {
     write(
       'appendonly.aof',

@@ -1,5 +1,5 @@
 /**
- * String, sorted set and slot commands that Redis 8 and Valkey 9 write to an AOF and Redis 7.0
+ * Commands and options that Redis 8 and Valkey 9 write to an AOF and Redis 7.0
  * lacks. A conditional command is logged only if its condition held, so conditions are dropped.
  */
 import { emptyBytes } from '../../base/bytes.ts';
@@ -12,7 +12,7 @@ import { pageKeysMax } from '../../coordinator/common/coordinator.ts';
 import { ok, type Reply } from '../../protocol/reply.ts';
 import { slotOf } from '../../ring/slots.ts';
 import { lookUp, update } from '../access.ts';
-import { argument, clampedInteger, integerWithin } from '../arguments.ts';
+import { argument, clampedInteger, integer64, integerWithin } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { countedKeys } from '../command-index.ts';
 import { anyElementsOf, replaceElements, together } from '../elements.ts';
@@ -47,6 +47,10 @@ export function addNewerCommands(table: ReplayTable): void {
     });
   }
   table.wrap('pfcount', (original) => cachingCount(original, table.handlerOf('setrange')));
+  // Newer servers truncate the index to 32 bits, and so accept some that are out of range.
+  table.rewrite('lset', (args) =>
+    args.toSpliced(2, 1, ...request(BigInt.asIntN(32, integer64(argument(args, 2))))),
+  );
   // TRIMSLOTS RANGES count first last [first last ...]
   table.add('trimslots', -5, (call, args) => deleteSlots(call, args.slice(3)));
 }
