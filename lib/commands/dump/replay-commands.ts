@@ -62,9 +62,10 @@ function cachingCount(pfcount: Handler, setrange: Handler): Handler {
     (call, args) =>
       after(pfcount(call, args), (count) => {
         const key = argument(args, 1);
-        if (args.length > 2 || typeof count !== 'number') return count;
+        const isCount = typeof count === 'number' || typeof count === 'bigint';
+        if (args.length > 2 || !isCount) return count;
         const cache = Buffer.alloc(8);
-        cache.writeBigUInt64LE(BigInt(count));
+        cache.writeBigUInt64LE(BigInt.asUintN(64, BigInt(count)));
         return after(lookUp(call, key), (value) =>
           value === undefined
             ? count
