@@ -103,8 +103,12 @@ export class ScratchNodes implements AofSupport {
     if (this.#node !== undefined) await this.#discard().catch(nothing);
   }
 
-  #discard(): Promise<void> {
-    return this.#stop().finally(() => removeDirectory(this.#path));
+  async #discard(): Promise<void> {
+    try {
+      await this.#stop();
+    } finally {
+      await removeDirectory(this.#path);
+    }
   }
 
   async #stop(): Promise<void> {
