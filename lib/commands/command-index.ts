@@ -22,6 +22,8 @@ export class CommandEntry {
   readonly subcommands: NameTable;
   readonly counters = new CommandCounters();
   readonly writes: boolean;
+  /** It may add data, so it is refused when the disk is full. */
+  readonly addsData: boolean;
   /** It runs other commands, by a script or a function. */
   readonly isScript: boolean;
   /** It writes, or is a script that may. */
@@ -53,6 +55,7 @@ export class CommandEntry {
       (row.subcommands ?? []).map((sub) => new CommandEntry(sub, this, statistics)),
     );
     this.writes = row.flags.includes('write');
+    this.addsData = row.flags.includes('denyoom');
     this.#onlyReads = row.flags.includes('readonly');
     this.isScript = row.group === 'scripting' && row.keyCountAt !== undefined;
     this.mayWrite = this.writes || (this.isScript && !this.#onlyReads);

@@ -7,6 +7,7 @@ import type { Later } from '../base/later.ts';
 import type { ContextCodec } from '../causal/context.ts';
 import type { Stamp } from '../causal/record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { FullDisks } from '../coordinator/succession/full-disks.ts';
 import type { HoldBack } from '../coordinator/succession/hold-back.ts';
 import type { RingView } from '../coordinator/succession/ring-view.ts';
 import type { Member } from '../gossip/member.ts';
@@ -184,6 +185,8 @@ export interface Ports {
   readonly goesOn: () => void;
   /** Why this node must not serve its clients, or some of what they ask; undefined: it may. */
   refusal(): Refusal | undefined;
+  /** The error for a write that is refused for lack of disk space. */
+  readonly diskRefusal: FullDisks['refusal'];
   /** Changes when another member is let in, or the last other one has left. */
   readonly severalMembers: boolean;
   /**

@@ -108,7 +108,8 @@ export class LocalCoordinator implements Coordinator {
         place,
         (current) => {
           this.#refuseUnlessAlone();
-          return decideUpdate(current, change, limits, options?.context);
+          const decision = decideUpdate(current, change, limits, options?.context);
+          return this.#replica.ifFits(current, decision);
         },
         readsNothing(change) ? 'overwrite' : 'change',
       );

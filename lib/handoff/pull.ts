@@ -60,7 +60,7 @@ export async function pull(
     for (let at = 0; at < page.records.length; at += recordsAtOnce) {
       const some = page.records.slice(at, at + recordsAtOnce);
       if (at > 0) await background.slice();
-      await Promise.all(some.map(({ place, record }) => replica.absorb(place, record)));
+      await Promise.all(some.map(({ place, record }) => replica.absorbIfFits(place, record)));
       if (onRecord !== undefined) for (const record of some) onRecord(record);
     }
     behind = page.next;

@@ -38,7 +38,9 @@ export function pushSynced(
   const pushes = owners.map((owner): PromiseLike<unknown> => {
     if (owner !== ring.self) return send(owner, body);
     const held = new Deferred<void>();
-    held.follow(() => after(replica.absorb(place, record, accessOfLate(ring)), () => store.sync()));
+    held.follow(() =>
+      after(replica.absorbIfFits(place, record, accessOfLate(ring)), () => store.sync()),
+    );
     return held;
   });
   return Promise.all(pushes).catch(async (error: unknown) => {

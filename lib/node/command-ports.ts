@@ -77,6 +77,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
     prefetch: (keys) => coordination.prefetch(keys),
     goesOn: () => coordination.goesOn(),
     refusal: () => founding.refusal ?? refusals.current,
+    diskRefusal: coordination.fullDisks.refusal.bind(coordination.fullDisks),
     outage: () => readiness.outage,
     get severalMembers() {
       return !operations.isAlone;

@@ -159,6 +159,10 @@ export class Coordination {
     return ring.active.filter((member) => ring.verdict(member) === 'up').length;
   }
 
+  get fullDisks(): RingParts['fullDisks'] {
+    return this.#parts.fullDisks;
+  }
+
   /** What the members can do together, and which of them can be reached. */
   get members(): Pick<RingView, 'active' | 'allCan' | 'requireAll' | 'outdated' | 'takesWrites'> {
     return this.#parts.ring;

@@ -102,6 +102,10 @@ function recordFields(anatomy: Shown): InfoFields {
     ['transfer_partitions_pending', topology.pending.length],
     ['storage_state', stateOf(anatomy)],
     ['storage_bytes', store.sizeBytes()],
+    ['storage_compacting', store.isCompacting ? 1 : 0],
+    ['disk_full', store.space.isFull ? 1 : 0],
+    ['disk_free_bytes', Number.isFinite(store.space.freeBytes) ? store.space.freeBytes : -1],
+    ['disk_reserve_bytes', store.space.reserveBytes],
     ['cache_used_bytes', replica.cacheBytes],
     ['collection_cache_used_bytes', replica.elements.collections.bytes],
     ['epoch_renewals', replica.actors.renewals],
@@ -117,7 +121,7 @@ export function persistenceFields(
   { config, store, losses }: Pick<Anatomy, 'config' | 'store' | 'losses'>,
   saves: Saves,
 ): InfoFields {
-  const writable = store.state !== 'fenced';
+  const writable = store.state !== 'fenced' && !store.space.isFull;
   return [
     ['loading', 0],
     ['async_loading', 0],

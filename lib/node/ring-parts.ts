@@ -15,6 +15,7 @@ import {
   readCommon,
   rememberCommon,
 } from '../coordinator/succession/capabilities.ts';
+import { FullDisks } from '../coordinator/succession/full-disks.ts';
 import { HoldBack } from '../coordinator/succession/hold-back.ts';
 import { LastMessages } from '../coordinator/succession/last-messages.ts';
 import { Pings } from '../coordinator/succession/pings.ts';
@@ -29,6 +30,7 @@ import { openedBatch } from '../handoff/refill.ts';
 import { Membership } from '../membership/membership.ts';
 import type { Trackers } from '../membership/topology.ts';
 import { Locator } from '../records/place.ts';
+import { tallyDeleted } from '../records/tallies.ts';
 import type { Anatomy } from './anatomy.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
@@ -42,6 +44,7 @@ export interface RingParts extends Parts {
   /** See `SuccessionPorts`. */
   readonly sentUnits: UnderWay;
   readonly retirement: Retirement;
+  readonly fullDisks: FullDisks;
 }
 
 type Needed = Pick<
@@ -54,6 +57,7 @@ type Needed = Pick<
 /** What is asked for before it is made. */
 interface Late {
   ring?: RingView;
+  parts?: RingParts;
   pings?: Pings;
   succession?: Succession;
 }
@@ -92,7 +96,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
   const terms = new Terms(system.clock);
   const ring = new RingView(topology, {
     health: membership.health,
-    takesWrites: () => store.state !== 'fenced',
+    takesWrites: () => store.state !== 'fenced' && late.parts?.fullDisks.mayCoordinate !== false,
     gossiped: (id) => membership.gossiped(id),
     abilities: (member) => abilities.of(member),
     acts: (member) =>
@@ -137,7 +141,9 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
     nearestMs: () => membership.health.nearestMs,
     common: () => abilities.common,
     isDamaged: () => damage.isPossible,
+    isDiskFull: () => store.space.isFull,
     announced: (member, said) => {
+      late.parts?.fullDisks.setPeer(member, said.isDiskFull === true);
       damage.hear(member, said.isDamaged);
       abilities.hear(member, said.abilities, said.common);
       terms.hear(member, said.nonce, said.term);
@@ -145,10 +151,11 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
       ports.endpoints.set(ring.idOf(member), said.endpoint);
     },
   });
-  return partsOf(needed, {
+  late.parts = partsOf(needed, {
     ...{ ...members, terms, succession, lastMessages, damage },
     ...{ underWay, sentUnits, decisions, retirement },
   });
+  return late.parts;
 }
 
 async function abilitiesOf(
@@ -224,6 +231,12 @@ function partsOf(needed: Needed, made: Made): RingParts {
     ...needed,
     ...made,
     settings,
+    fullDisks: new FullDisks({
+      space: needed.store.space,
+      ring,
+      w: (db) => settings().quorum(db).w,
+      tombstones: () => needed.store.tally(tallyDeleted),
+    }),
     locator: new Locator(ringKey),
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
     newestStamp: () => replica.peerStamps.credible,

@@ -19,6 +19,13 @@ import { Collection } from './collections/collection.ts';
 import type { ElementWatch } from './collections/element-watch.ts';
 import { Draft, type OpenDraft, standIn } from './draft.ts';
 import type { ForgottenActors } from './forgotten-actors.ts';
+import {
+  hasSpaceFor,
+  requireSpace,
+  requireSpaceForResult,
+  type Space,
+  valueBytes,
+} from './growth.ts';
 import type { LoadOptions } from './look-up.ts';
 import type { PeerStamps } from './peer-stamps.ts';
 import type { RowChanges } from './row-changes.ts';
@@ -27,6 +34,7 @@ import { type FindRow, nonEmpty, type Rows } from './rows/rows.ts';
 
 export interface DraftsPorts {
   readonly system: System;
+  readonly space: Space;
   readonly peerStamps: PeerStamps;
   readonly forgotten: ForgottenActors;
   flushed(): FlushStamps;
@@ -180,6 +188,13 @@ export class Drafts {
     return !place.isElement && this.#elements.collections.isMissing(place, nonEmpty(found));
   }
 
+  /** Throws `full` if these changes add much data, and the disk has no space for it. */
+  requireSpaceFor(changed: readonly Draft[]): void {
+    let bytes = 0;
+    for (const { record, row } of changed) bytes += valueBytes(record) - (row?.length ?? 0);
+    requireSpaceForResult(this.#ports.space, bytes);
+  }
+
   /**
    * Stores what a unit of work has made of these keys, in the turn in which it has decided: all of
    * it, or nothing. What it was based on is committed no later.
@@ -215,18 +230,23 @@ export class Drafts {
 
   /**
    * Merges records of several keys that a peer has changed together: all are stored in one batch.
-   * `decided` is called in the turn in which they are in force here. `from`: the member.
+   * `decided` is called in the turn in which they are in force here. `from`: the member. With
+   * `ifFits`, fails with `full` if they add data for which the disk has no space.
    */
   absorb(
     incoming: readonly { readonly place: Place; readonly record: Record }[],
     decided: () => void,
     from: string,
+    ifFits = false,
   ): Later<void> {
-    const { flushed, forgotten, peerStamps, system } = this.#ports;
+    const { flushed, forgotten, peerStamps, space, system } = this.#ports;
+    const bytes = ifFits ? incoming.reduce((sum, { record }) => sum + valueBytes(record), 0) : 0;
+    const checksSpace = !hasSpaceFor(space, bytes);
     for (const { record } of incoming) peerStamps.observe(record.vv);
     const nowMs = system.clock.wallMs();
     const places = incoming.map(({ place }) => place);
     const stored = this.#rows.together(places, (find) => {
+      let growthBytes = 0;
       const read = incoming.map(({ place, record }) => {
         this.#rows.goesOn();
         const found = find(place);
@@ -234,9 +254,13 @@ export class Drafts {
         const draft = this.of(place, found, nowMs);
         const shown = withoutFlushed(record, flushed().of(place.db));
         const merged = mergeInto(draft, forgotten.takeOut(place, shown));
+        if (checksSpace && merged !== undefined) {
+          growthBytes += valueBytes(merged) - valueBytes(draft.record);
+        }
         if (merged !== undefined) draft.change(merged);
         return draft;
       });
+      requireSpace(space, growthBytes);
       const changed = read.filter(({ isChanged }) => isChanged);
       const store = (): Later<void> => this.commit(changed);
       const done =

@@ -24,6 +24,7 @@ import { readRecord, readStanding, sealStored } from '../records/stored-record.t
 import type { System } from '../runtime/ports.ts';
 import { hintKey, hintRange, hintsFrom, parseHintKey } from '../storage/keys.ts';
 import type { Store } from '../storage/store.ts';
+import { requireSpace } from './growth.ts';
 import { growthOf, HintRows, sinceMsOf } from './hint-rows.ts';
 import type { Decision, Replica } from './replica.ts';
 import { readPage } from './rows/row-pages.ts';
@@ -245,6 +246,7 @@ export class HintStore {
   }
 
   #refuseBeyondQuota(grownBytes: number, kind: HintKind): void {
+    requireSpace(this.#store.space, grownBytes);
     const bytes = this.#rows.comingBytes + grownBytes;
     if (grownBytes <= 0 || bytes <= this.#options.hintQuotaBytes()) return;
     if (kind === 'courtesy') this.refused += 1;

@@ -41,6 +41,13 @@ import { CrowdedRecords } from './crowded-records.ts';
 import { Drafts } from './drafts.ts';
 import { Flushes } from './flushes.ts';
 import { ForgottenActors } from './forgotten-actors.ts';
+import {
+  hasSpaceFor,
+  requireSpace,
+  requireSpaceForResult,
+  type Space,
+  valueBytes,
+} from './growth.ts';
 import type { PastLives } from './past-lives.ts';
 import { PeerStamps } from './peer-stamps.ts';
 import { PlainReader } from './plain-reader.ts';
@@ -71,6 +78,7 @@ interface Found {
 
 export class Replica {
   readonly #system: System;
+  readonly #space: Space;
   readonly #flushes: Flushes;
   readonly #follower: RecordFollower | undefined;
   readonly background: ReplicaOptions['background'];
@@ -93,6 +101,7 @@ export class Replica {
   constructor(store: Store, system: System, clock: StampClock, options: ReplicaOptions) {
     const { databases, follower, slotCounts } = options;
     this.#system = system;
+    this.#space = store.space;
     this.background = options.background;
     this.actors = new ActorRule(system.random);
     this.crowded = new CrowdedRecords(system.clock);
@@ -138,6 +147,7 @@ export class Replica {
     const { peerStamps } = this;
     const flushesCommitted = (): Later<void> => this.#flushes.committed();
     const draftsPorts = {
+      space: store.space,
       system,
       peerStamps,
       forgotten: this.forgotten,
@@ -233,6 +243,14 @@ export class Replica {
     });
   }
 
+  /** Returns the decision, or throws `full` if it adds much data and the disk has no space. */
+  ifFits<T extends Decision<unknown>>(current: Current, decision: T): T {
+    const bytes = decision.record === undefined ? 0 : valueBytes(decision.record);
+    if (hasSpaceFor(this.#space, bytes)) return decision;
+    requireSpaceForResult(this.#space, bytes - valueBytes(current.record));
+    return decision;
+  }
+
   /** The key may have had elements, which would show again unless the write has seen them. */
   #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): Later<Step<T>> {
     const { collections } = this.elements;
@@ -321,10 +339,31 @@ export class Replica {
     incoming: Record,
     access: 'change' | 'overwrite' = 'overwrite',
   ): Later<Record> {
+    return this.#absorb(place, incoming, access, false);
+  }
+
+  /**
+   * Like `absorb`, for a copy that no operation on this node depends on. Fails with `full` if it
+   * adds data for which the disk has no space.
+   */
+  absorbIfFits(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite' = 'overwrite',
+  ): Later<Record> {
+    return this.#absorb(place, incoming, access, !hasSpaceFor(this.#space, valueBytes(incoming)));
+  }
+
+  #absorb(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite',
+    checksSpace: boolean,
+  ): Later<Record> {
     this.peerStamps.observe(incoming.vv);
     return borrowing(incoming, (take) =>
       this.rows.change(place, access, (row, pending, corrupt) => {
-        const step = this.#merge(place, { row, pending, corrupt }, take());
+        const step = this.#merge(place, { row, pending, corrupt }, take(), checksSpace);
         return after(this.#flushes.committed(), () => step);
       }),
     );
@@ -336,6 +375,7 @@ export class Replica {
    * of record or the held row is not in memory; then use `absorb`.
    */
   applySuccessor(place: Place, record: Buffer): Pending | undefined {
+    if (!hasSpaceFor(this.#space, record.length)) return undefined;
     const found = this.forgotten.has(place) ? undefined : this.rows.atHand(place);
     if (found === undefined) return undefined;
     const held = nonEmpty(found);
@@ -349,7 +389,12 @@ export class Replica {
     return this.#changes.store(this.rows, place, held, row, noted);
   }
 
-  #merge(place: Place, { row, pending, corrupt }: Found, incoming: Record): Step<Record> {
+  #merge(
+    place: Place,
+    { row, pending, corrupt }: Found,
+    incoming: Record,
+    checksSpace: boolean,
+  ): Step<Record> {
     // Another owner has not removed its row yet; here it would only be removed once more.
     const isNew = row === undefined && corrupt === undefined;
     if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
@@ -359,6 +404,7 @@ export class Replica {
     const merged = mergeInto(current, brought);
     const result = answerTo(brought, merged ?? current.record);
     if (merged !== undefined) {
+      if (checksSpace) requireSpace(this.#space, valueBytes(merged) - valueBytes(current.record));
       const store = (): Pending => this.#replace(place, row, current, merged);
       return { pending: this.elements.absorbing(undefined, store), result };
     }

@@ -129,7 +129,8 @@ export class Sweeper {
     await this.#forgetDead();
     await this.#revive();
     const isWorn = this.#reclaiming === undefined && this.#replica.rows.isFilterWorn;
-    if (isWorn && this.#store.state === 'ok') this.#store.recount();
+    // A scan would keep the tables that a compaction replaces on the disk.
+    if (isWorn && this.#store.state === 'ok' && !this.#store.isCompacting) this.#store.recount();
   }
 
   /** Removes what flushes have hidden; a restart begins anew if this was not finished. */

@@ -39,6 +39,8 @@ export interface ScanOptions {
   /** Checks one row and counts it if it is corrupt. */
   sound(key: Buffer, row: Buffer): boolean;
   readonly background: Background;
+  /** Limits a cursor's range: an open cursor keeps the tables that compactions have replaced. */
+  slotsPerCursor?(): number;
 }
 
 export interface ScanResult {
@@ -53,6 +55,7 @@ export interface ScanResult {
 }
 
 const stepRows = 256;
+const usedSlots = 2 ** 14;
 const slotOffset = 1;
 const slotEnd = 3;
 
@@ -132,7 +135,10 @@ export class BackgroundScan {
   async #scanSlots(snapshot: Snapshot, census: Census): Promise<void> {
     const slots = 2 ** 16;
     for (let slot = 0; slot < slots && !this.#stopped; ) {
-      slot = 1 + (await this.#scanRange(snapshot, slotRange(slot, slots), census, slot));
+      const step = slot < usedSlots ? (this.#options.slotsPerCursor?.() ?? slots) : slots;
+      const end = Math.min(slots, slot + step);
+      const failedSlot = await this.#scanRange(snapshot, slotRange(slot, end), census, slot);
+      slot = Math.min(end, failedSlot + 1);
     }
   }
 

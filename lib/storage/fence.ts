@@ -7,20 +7,18 @@
  *   the disk is full   the same, once there is room. Until then the map stays open for reads.
  *                      What a failed compaction holds counts as room: an opening gives it back
  *
- * A *ballast* file keeps what an opening for reads may need: LevelDB writes its log, of up to two
- * write buffers, to tables. So a process that starts on a full disk removes the ballast, serves
- * reads, and makes it again with the room that the log leaves.
+ * If no space appears, the ballast is lent out so that data can be deleted (ballast.ts).
  */
 import { StoreError } from '../base/errors.ts';
 import type { System, Timer } from '../runtime/ports.ts';
+import type { Ballast } from './ballast.ts';
 import type { Purpose, SmallFiles } from './storage.ts';
 
-const ballastName = 'ballast';
 const backOffMinMs = 100;
 const backOffMaxMs = 5000;
 
 export interface FenceOptions {
-  readonly ballastBytes: number;
+  readonly ballast: Ballast;
   /** Closes the map, opens it and checks it; reads are possible when it returns. */
   reopen(purpose: Purpose): Promise<void>;
   /** How much room an opening for reads gives back. */
@@ -35,6 +33,7 @@ export class Fence {
   readonly #options: FenceOptions;
   #recovery: Promise<void> | undefined;
   #stopped = false;
+  #borrowedAtMs = Number.NEGATIVE_INFINITY;
   #pause: { readonly timer: Timer; end(): void } | undefined;
 
   constructor(files: SmallFiles, system: System, options: FenceOptions) {
@@ -46,15 +45,11 @@ export class Fence {
   /** If the disk is too full for the ballast at the start, the node serves without one. */
   async makeFirstBallast(): Promise<void> {
     try {
-      await this.#makeBallast();
+      await this.#options.ballast.create();
     } catch (error) {
       const { message } = known(error);
       this.#system.log.warning('no ballast file: a full disk may need help by hand', { message });
     }
-  }
-
-  removeBallast(): Promise<void> {
-    return this.#files.release(ballastName);
   }
 
   /** `error`: why no more writes are possible. */
@@ -72,19 +67,19 @@ export class Fence {
   }
 
   async #recover(isFull: boolean): Promise<void> {
-    const { ballastBytes, reopen, onReady } = this.#options;
-    let roomBytes = isFull ? ballastBytes : 0;
+    const { ballast, reopen, onReady } = this.#options;
+    let roomBytes = isFull ? ballast.bytes : 0;
     await this.#untilDone('no writes are possible yet', async () => {
-      const isFree = roomBytes === 0 || (await this.#isFree(roomBytes));
+      const isFree = roomBytes === 0 || (await this.#findSpace(roomBytes));
       try {
         if (!isFree) await reopen('reads');
         await reopen('writes');
       } catch (error) {
         if (known(error).code !== 'full') throw error;
         // What did not suffice is not tried again.
-        roomBytes = Math.max(ballastBytes, 2 * roomBytes);
+        roomBytes = Math.max(ballast.bytes, 2 * roomBytes);
         await this.#untilDone('no reads are possible yet', async () => {
-          await this.removeBallast();
+          await ballast.remove();
           await reopen('reads');
         });
         throw error;
@@ -93,20 +88,29 @@ export class Fence {
     if (!this.#stopped) onReady();
   }
 
+  /** Like `#isFree`, but falls back on the ballast; at intervals, as reopening stalls reads. */
+  async #findSpace(bytes: number): Promise<boolean> {
+    try {
+      return await this.#isFree(bytes);
+    } catch (error) {
+      const nowMs = this.#system.clock.monotonicMs();
+      if (known(error).code !== 'full' || nowMs < this.#borrowedAtMs + backOffMaxMs) throw error;
+      if (!(await this.#options.ballast.lend())) throw error;
+      this.#borrowedAtMs = nowMs;
+      return false;
+    }
+  }
+
   /**
    * Whether so many bytes are free beside the ballast. False: an opening for reads makes them free.
    * Throws `full` if neither is so.
    */
   async #isFree(bytes: number): Promise<boolean> {
-    await this.#makeBallast();
+    await this.#options.ballast.restore();
     const freeBytes = await this.#files.freeBytes();
     if (freeBytes >= bytes) return true;
     if (freeBytes + (await this.#options.remainsBytes()) < bytes) throw new StoreError('full');
     return false;
-  }
-
-  #makeBallast(): Promise<void> {
-    return this.#files.reserve(ballastName, this.#options.ballastBytes);
   }
 
   async #untilDone(complaint: string, step: () => Promise<void>): Promise<void> {

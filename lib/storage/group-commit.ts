@@ -46,8 +46,9 @@ export interface GroupCommitOptions {
   lastStamp(): Stamp;
   /** Called before a batch is written. */
   beforeBatch?(): void;
-  /** `freedBytes`: as in `WriteBatch`. */
-  onCommitted(number: number, freedBytes: number): void;
+  /** Returns a promise if the next batch must wait for it. */
+  throttle?(): Promise<void> | undefined;
+  onCommitted(number: number, batch: WriteBatch): void;
   /** A batch failed; called before any of its writes fails. */
   onFailed(error: StoreError): void;
   readonly longWaits?: LongWaits | undefined;
@@ -72,6 +73,9 @@ export class GroupCommit {
   #syncTimer: Timer | undefined;
   #refusal: StoreError | undefined = new StoreError('closed');
   batches = 0;
+  /** Running totals of the bytes queued for writing, and of those since committed or failed. */
+  acceptedBytes = 0;
+  finishedBytes = 0;
   /** The latest batch that this process has synced; 0: none. */
   synced = 0;
 
@@ -210,9 +214,14 @@ export class GroupCommit {
     tallies: readonly TallyChange[],
   ): WriteBatch {
     const last = this.#queue.at(-1);
-    if (last?.add(waiter, changes, tallies) === true) return last;
+    const bytesBefore = last?.bytes ?? 0;
+    if (last?.add(waiter, changes, tallies) === true) {
+      this.acceptedBytes += last.bytes - bytesBefore;
+      return last;
+    }
     const batch = this.#newBatch();
     batch.add(waiter, changes, tallies);
+    this.acceptedBytes += batch.bytes;
     return batch;
   }
 
@@ -235,6 +244,11 @@ export class GroupCommit {
 
   #start(): void {
     this.#options.beforeBatch?.();
+    const throttled = this.#options.throttle?.();
+    if (throttled !== undefined) {
+      void throttled.then(() => this.#start());
+      return;
+    }
     this.#starting = false;
     const batch = this.#queue.shift();
     if (batch === undefined) return;
@@ -295,11 +309,12 @@ export class GroupCommit {
     this.#inFlight = undefined;
     this.#committed = row;
     this.batches += 1;
+    this.finishedBytes += batch.bytes;
     this.#unsynced = !synced;
     if (synced) this.synced = row.number;
     if (synced) this.#stopSyncTimer();
     else if (this.#mode === 'everysec' && !this.#isSyncing) this.#startSyncTimer();
-    this.#options.onCommitted(row.number, batch.freedBytes);
+    this.#options.onCommitted(row.number, batch);
     this.#noteLongWait(batch);
     for (const waiter of batch.waiters) waiter.settle();
     if (this.#queue.length > 0) this.#startSoon();
@@ -318,6 +333,7 @@ export class GroupCommit {
     if (!(error instanceof StoreError)) throw error;
     const lost = this.#inFlight;
     const queued = this.#queue.splice(0);
+    this.finishedBytes = this.acceptedBytes;
     this.#inFlight = undefined;
     this.#stopSyncTimer();
     const awaitingSync = this.#awaitingSync.splice(0);

@@ -80,6 +80,10 @@ export interface Storage {
   snapshot(): Snapshot;
   /** Frees the space of deleted and replaced rows in a range; changes nothing else. */
   compact(range: Range): Promise<void>;
+  /** Merges all earlier batches into the tables and removes the logs that held them. */
+  checkpoint(): Promise<void>;
+  /** Roughly how much temporary disk space a checkpoint or a reopening would need now. */
+  checkpointBytes(): Promise<number>;
   /** Bytes on disk, roughly. */
   sizeBytes(): Promise<number>;
   /** Bytes of what failed work has left half done, which goes when the map is opened for reads. */

@@ -20,15 +20,17 @@ import type { Background } from '../runtime/admission-controller.ts';
 import type { LongWaits } from '../runtime/long-waits.ts';
 import type { System } from '../runtime/ports.ts';
 import type { Census } from './background-scan.ts';
+import { Ballast } from './ballast.ts';
 import type { Change, Sums, TallyChange } from './batch-row.ts';
 import { CheckedReads } from './checked-reads.ts';
 import { unreadName, Watermark, writeMarker } from './clean-stop.ts';
-import { Compactor } from './compactor.ts';
+import type { DiskSpace } from './disk-space.ts';
 import { Fence } from './fence.ts';
 import { type FirstOpen, type OpenReport, openFirst } from './first-open.ts';
 import { type Appendfsync, GroupCommit } from './group-commit.ts';
 import { checkBatchRows, type OpenCheck } from './open-check.ts';
 import { openFailure } from './open-failure.ts';
+import { Reclaimer } from './reclaimer.ts';
 import { SelfCheck, type Verdict } from './self-check.ts';
 import type { Cursor, OpenNotes, Purpose, Range, Snapshot, Storage } from './storage.ts';
 import type { Waiter } from './write-batch.ts';
@@ -63,13 +65,15 @@ export class Store {
   /** Settles when the scan after `open` has finished, or can no longer. */
   readonly verified = new Deferred<Verdict>();
   readonly bootNonce: number;
+  readonly space: DiskSpace;
   readonly #storage: Storage;
   readonly #system: System;
   readonly #options: StoreOptions;
   readonly #commit: GroupCommit;
   readonly #check: SelfCheck;
   readonly #fence: Fence;
-  readonly #compactor: Compactor;
+  readonly #ballast: Ballast;
+  readonly #reclaimer: Reclaimer;
   readonly #watermark: Watermark;
   readonly #reads: CheckedReads;
   #phase: 'closed' | 'open' | 'fenced' = 'closed';
@@ -95,26 +99,40 @@ export class Store {
       appendfsync: options.appendfsync,
       lastStamp: () => options.lastStamp(),
       beforeBatch: () => options.beforeBatch?.(),
-      onCommitted: (number, freedBytes) => {
+      throttle: () => this.space.throttle(),
+      onCommitted: (number, { removedBytes, addedBytes }) => {
         this.#watermark.note(number);
-        if (freedBytes > 0) this.#compactor.freed(freedBytes, this.sizeBytes());
-        else this.#compactor.used(-freedBytes);
+        this.#reclaimer.compactor.count(removedBytes, addedBytes);
       },
       onFailed: (error) => this.#beginFence(error),
       longWaits: options.longWaits,
     });
     this.#check = new SelfCheck(storage, system, this.#commit, {
-      background: options.background,
+      // Compaction waits for the scan, so the scan is not slowed down on a full disk.
+      background: {
+        slice: () => (this.space.isNearlyFull ? Promise.resolve() : options.background.slice()),
+      },
+      slotsPerCursor: () => this.#reclaimer.slotsPerCursor,
       census: (snapshot) => options.census(snapshot),
       sound: (key, row) => {
+        this.#reclaimer.scanned(key, row);
         if (this.#reads.isSound(key, row)) return true;
         this.#reads.foundCorrupt(key);
         return false;
       },
     });
-    this.#compactor = new Compactor(storage, system, options.background);
+    this.#ballast = new Ballast(storage, options.ballastBytes ?? defaultBallastBytes);
+    this.#reclaimer = new Reclaimer(storage, system, {
+      commit: this.#commit,
+      ballast: this.#ballast,
+      background: options.background,
+      sizeBytes: () => this.sizeBytes(),
+      isWritable: () => this.#phase === 'open',
+      isScanning: () => this.#check.running,
+    });
+    this.space = this.#reclaimer.space;
     this.#fence = new Fence(storage.files, system, {
-      ballastBytes: options.ballastBytes ?? defaultBallastBytes,
+      ballast: this.#ballast,
       reopen: (purpose) => this.#reopen(purpose),
       remainsBytes: () => storage.remainsBytes(),
       onReady: () => this.#endFence(),
@@ -125,6 +143,10 @@ export class Store {
     if (this.#phase === 'fenced') return 'fenced';
     if (this.#check.running) return 'checking';
     return this.#check.degraded || this.#reads.corrupt.count > 0 ? 'degraded' : 'ok';
+  }
+
+  get isCompacting(): boolean {
+    return this.#reclaimer.compactor.isRunning;
   }
 
   get lostRecords(): number {
@@ -194,7 +216,7 @@ export class Store {
       const opened = await openFirst(this.#storage, this.#system, {
         salvages: this.#options.salvages === true,
         open: (purpose) => this.#openStorage(purpose),
-        makeRoom: () => this.#fence.removeBallast(),
+        makeRoom: () => this.#ballast.remove(),
       });
       await this.#begin(opened);
       return opened.report;
@@ -208,11 +230,10 @@ export class Store {
       for (const problem of damaged) this.#check.complain(problem);
       this.#check.adopt(check);
       this.#openedBatch = check.lastNumber;
-      if (full !== undefined) this.#beginFull(check, full);
-      else {
-        await this.#fence.makeFirstBallast();
-        this.#beginWork(check);
-      }
+      if (full === undefined) await this.#fence.makeFirstBallast();
+      await this.space.start();
+      if (full === undefined) this.#beginWork(check);
+      else this.#beginFull(check, full);
     } catch (error) {
       await this.#storage.close();
       throw error;
@@ -321,7 +342,7 @@ export class Store {
     await this.#fence.stop();
     await this.#watermark.stop();
     await this.#check.stop();
-    await this.#compactor.stop();
+    await this.#reclaimer.stop();
     if (stop !== undefined && written && this.#phase === 'open') await this.#leaveMarker(stop);
     this.#phase = 'closed';
     this.#reads.goOn();
@@ -355,6 +376,7 @@ export class Store {
     this.#phase = 'open';
     this.sizeBytes();
     this.#commit.resume(check.row);
+    this.#reclaimer.scanStarted();
     this.#check.begin(check, (verdict) => this.#haveRead(verdict));
   }
 
@@ -363,6 +385,7 @@ export class Store {
    * engine.
    */
   #haveRead(verdict: Verdict): void {
+    if (verdict.sound) this.#reclaimer.scanFinished();
     const settle = (): void => this.verified.settle(verdict);
     if (verdict.sound) this.#storage.files.remove(unreadName).then(settle, settle);
     else settle();
@@ -389,6 +412,7 @@ export class Store {
     this.#check.adopt(check);
     this.#reopened = check;
     this.#reads.goOn();
+    await this.space.measure();
   }
 
   #endFence(): void {

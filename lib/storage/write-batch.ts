@@ -37,11 +37,13 @@ export class WriteBatch {
   readonly corrections: Correction[] = [];
   readonly waiters: Waiter[] = [];
   readonly sums = new RowSum(noSums);
-  /** Bytes of rows that are deleted and not replaced, less those of new ones. */
-  freedBytes = 0;
+  /** Bytes of the records and hints that it deletes or replaces, and of those that it writes. */
+  removedBytes = 0;
+  addedBytes = 0;
   /** What is written now belongs together, however much it is. */
   takesAll = false;
-  #bytes = 0;
+  /** The size of all keys and rows. */
+  bytes = 0;
 
   constructor(sinceMs: number) {
     this.sinceMs = sinceMs;
@@ -49,11 +51,11 @@ export class WriteBatch {
 
   /** Adds a write, or returns false if there is no room for all of it. */
   add(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): boolean {
-    let bytes = this.#bytes;
+    let bytes = this.bytes;
     for (const { key, row } of changes) bytes += key.length + (row === undefined ? 0 : row.length);
     const isFull = bytes > bytesMax || this.changes.length + changes.length > changesMax;
     if (isFull && this.waiters.length > 0 && !this.takesAll) return false;
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.waiters.push(waiter);
     for (const change of changes) this.#include(change);
     for (const change of tallies) this.tallies.push(change);
@@ -68,9 +70,8 @@ export class WriteBatch {
     // Without the row that it replaces, which would outlive its use by a batch.
     this.changes.push({ key, row });
     if (!isCounted(key)) return;
-    if (row === undefined && previous !== undefined)
-      this.freedBytes += key.length + previous.length;
-    if (row !== undefined && previous === undefined) this.freedBytes -= key.length + row.length;
+    if (previous !== undefined) this.removedBytes += key.length + previous.length;
+    if (row !== undefined) this.addedBytes += key.length + row.length;
     if (previous !== undefined) this.sums.remove(key, previous);
     if (row !== undefined) this.sums.add(key, row);
   }

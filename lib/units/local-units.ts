@@ -127,6 +127,7 @@ class LocalGround implements UnitGround {
     const { replica } = this.#options;
     if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
     if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
+    replica.drafts.requireSpaceFor(changed);
     if (flushes.size === 0) {
       const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
       // One that is refused at once throws, so that the unit leaves nothing in memory.

@@ -97,6 +97,7 @@ export class UnitCommits {
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
     this.#refuseUnlessPossible(changed, terms.needs);
+    this.#parts.replica.drafts.requireSpaceFor(changed);
     const write = () => ({
       flushed: this.#flush(flushes, terms.life),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),

@@ -173,7 +173,13 @@ export class UnitService {
     const isDecided = new Deferred<void>();
     if (loan !== 0) this.#lender.commits(from, loan, isDecided);
     const decided = (): void => isDecided.settle();
-    const stored = replica.drafts.absorb(incoming, decided, from);
+    let stored: Later<void>;
+    try {
+      stored = replica.drafts.absorb(incoming, decided, from, true);
+    } catch (error) {
+      decided();
+      throw error;
+    }
     // It may fail before it is in force.
     if (isLater(stored)) stored.then(decided, decided);
     return after(stored, () => emptyBytes);

@@ -18,7 +18,7 @@ const databases = 3;
  * what all can do, and whether the disk is damaged or emptied.
  */
 const firstRelease = (body: Buffer): Buffer =>
-  body.subarray(0, -2 * varintBytes(ownAbilities) - 10);
+  body.subarray(0, -2 * varintBytes(ownAbilities) - 11);
 
 describe('a ping', () => {
   let rigs: readonly ReplicaRig[];

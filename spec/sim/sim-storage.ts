@@ -204,6 +204,15 @@ export class SimStorage implements Engine {
     await this.#wait();
   }
 
+  checkpoint(): Promise<void> {
+    return this.compact();
+  }
+
+  /** This disk never frees the space of a batch, so lending it the ballast would not help. */
+  async checkpointBytes(): Promise<number> {
+    return Number.POSITIVE_INFINITY;
+  }
+
   /** Every batch makes it longer by its bytes. */
   async historyBytes(): Promise<number> {
     return this.#historyBytes;
@@ -216,7 +225,7 @@ export class SimStorage implements Engine {
 
   async sizeBytes(): Promise<number> {
     await this.#wait();
-    return this.#usedBytes();
+    return this.#usedBytes() - this.files.bytes;
   }
 
   async remainsBytes(): Promise<number> {

@@ -2,13 +2,18 @@ import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
 import { pause } from '../../lib/runtime/ports.ts';
 import { Compactor } from '../../lib/storage/compactor.ts';
-import type { Range, Storage } from '../../lib/storage/storage.ts';
+import { familyRange } from '../../lib/storage/keys.ts';
+import type { Range } from '../../lib/storage/storage.ts';
 import { VirtualTime } from '../sim/virtual-time.ts';
 
 const mb = 1024 * 1024;
 
 /** `failures`: what the first compactions end with. */
-function compacting({ failures = [] as StoreError[], pieceMs = 10 } = {}): {
+function compacting({
+  failures = [] as StoreError[],
+  pieceMs = 10,
+  disk = { isFull: false, isScanning: false },
+} = {}): {
   compactor: Compactor;
   ranges: Range[];
   time: VirtualTime;
@@ -22,19 +27,26 @@ function compacting({ failures = [] as StoreError[], pieceMs = 10 } = {}): {
     if (failure !== undefined) throw failure;
     ranges.push(range);
   };
-  const storage = { compact };
+  const storage = { compact, checkpoint: async () => {}, sizeBytes: async () => 100 * mb };
   const background = { slice: async () => {} };
-  const compactor = new Compactor(storage as unknown as Storage, system, background);
+  const compactor = new Compactor(storage, system, {
+    background,
+    sizeBytes: () => 100 * mb,
+    isDiskFull: () => disk.isFull,
+    isScanning: () => disk.isScanning,
+    touch: async () => {},
+  });
+  system.timers.every(20, () => compactor.poll());
   return { compactor, ranges, time };
 }
 
 describe('the space of deleted rows', () => {
   it('is given back once it is a good part of the whole', async () => {
     const { compactor, ranges, time } = compacting();
-    for (let at = 0; at < 11; at += 1) compactor.freed(mb, 100 * mb);
+    for (let at = 0; at < 11; at += 1) compactor.count(mb, 0);
     await time.advance(100);
     expect(ranges).to.deep.equal([]);
-    compactor.freed(2 * mb, 100 * mb);
+    compactor.count(2 * mb, 0);
     await time.advance(100);
     expect(ranges.length).to.equal(4);
   });
@@ -42,8 +54,8 @@ describe('the space of deleted rows', () => {
   it('is left to the rows that come in their place', async () => {
     const { compactor, ranges, time } = compacting();
     for (let at = 0; at < 1000; at += 1) {
-      compactor.freed(mb, 100 * mb);
-      compactor.used(mb);
+      compactor.count(mb, 0);
+      compactor.count(0, mb);
       await time.advance(10);
     }
     expect(ranges).to.deep.equal([]);
@@ -51,26 +63,52 @@ describe('the space of deleted rows', () => {
 
   it('is given back when no more is deleted, even if it is little', async () => {
     const { compactor, ranges, time } = compacting();
-    compactor.freed(2 * mb, 100 * mb);
+    compactor.count(2 * mb, 0);
     await time.advance(4000);
     expect(ranges).to.deep.equal([]);
-    await time.advance(2000);
+    await time.advance(7000);
     expect(ranges.length).to.equal(4);
   });
 
   it('is given back if the last of it was deleted during a long compaction', async () => {
     const { compactor, ranges, time } = compacting({ pieceMs: 3000 });
-    compactor.freed(50 * mb, 100 * mb);
-    compactor.freed(40 * mb, 100 * mb);
+    compactor.count(50 * mb, 0);
+    await time.advance(100);
+    compactor.count(40 * mb, 0);
     await time.advance(60_000);
     expect(ranges.length).to.equal(8);
+  });
+
+  it('is reclaimed after overwrites of the same size have stopped', async () => {
+    const { compactor, ranges, time } = compacting();
+    compactor.count(50 * mb, 50 * mb);
+    await time.advance(11_000);
+    expect(ranges.length).to.equal(4);
+  });
+
+  it('is reclaimed from hints as well as records', async () => {
+    const { compactor, ranges, time } = compacting();
+    compactor.count(50 * mb, 0);
+    await time.advance(100);
+    expect(ranges.at(-1)?.to.compare(familyRange('hint').to)).to.equal(1);
+  });
+
+  it('is reclaimed on a full disk as soon as no scan holds a snapshot', async () => {
+    const disk = { isFull: true, isScanning: true };
+    const { compactor, ranges, time } = compacting({ disk });
+    compactor.count(mb, mb);
+    await time.advance(1000);
+    expect(ranges).to.deep.equal([]);
+    disk.isScanning = false;
+    await time.advance(200);
+    expect(ranges.length).to.equal(4);
   });
 
   it('is given back later if the disk was too full for that', async () => {
     const { compactor, ranges, time } = compacting({
       failures: [new StoreError('full'), new StoreError('closed')],
     });
-    compactor.freed(50 * mb, 100 * mb);
+    compactor.count(50 * mb, 0);
     await time.advance(9000);
     expect(ranges).to.deep.equal([]);
     await time.advance(3000);

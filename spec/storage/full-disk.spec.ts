@@ -19,6 +19,13 @@ import { LogBook, silentLog } from '../support/logs.ts';
 const run = promisify(execFile);
 const system = realSystem(silentLog);
 
+/** Reports a backlog that the ballast cannot cover, so the store waits for space from outside. */
+class BackloggedStorage extends LevelStorage {
+  override async checkpointBytes(): Promise<number> {
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
 async function fillUp(path: string): Promise<void> {
   const file = await open(path, 'w');
   const failure = await failureOf(
@@ -69,7 +76,7 @@ describe('a store on a disk that fills up', () => {
       reopened = resolve;
     });
     const make = (): Store =>
-      new Store(new LevelStorage(join(directory, 'data'), system), system, {
+      new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
         ...storeOptions,
         appendfsync: 'always',
         ballastBytes: 6 * 1024 * 1024,
@@ -110,11 +117,15 @@ describe('a store on a disk that fills up', () => {
   it('serves reads while the disk can hold no more files, whatever its free bytes', async () => {
     const log = new LogBook();
     const lifted = new Deferred<void>();
-    const store = new Store(new LevelStorage(join(directory, 'data'), system), realSystem(log), {
-      ...storeOptions,
-      ballastBytes: 1024 * 1024,
-      onReopened: () => lifted.settle(),
-    });
+    const store = new Store(
+      new BackloggedStorage(join(directory, 'data'), system),
+      realSystem(log),
+      {
+        ...storeOptions,
+        ballastBytes: 1024 * 1024,
+        onReopened: () => lifted.settle(),
+      },
+    );
     await store.open();
     const writer = new Writer(store, system);
     await writer.write('kept', 'v');
@@ -135,7 +146,7 @@ describe('a store on a disk that fills up', () => {
   it('serves reads after a restart on a disk that can hold no more files', async () => {
     const lifted = new Deferred<void>();
     const start = async (): Promise<Store> => {
-      const engine = new LevelStorage(join(directory, 'data'), system);
+      const engine = new BackloggedStorage(join(directory, 'data'), system);
       const store = new Store(new BufferedStorage(engine, system), system, {
         ...storeOptions,
         onReopened: () => lifted.settle(),
@@ -160,7 +171,7 @@ describe('a store on a disk that fills up', () => {
 
   it('takes writes again with the room that a failed compaction holds', async () => {
     const lifted = new Deferred<void>();
-    const store = new Store(new LevelStorage(join(directory, 'data'), system), system, {
+    const store = new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
       ...storeOptions,
       ballastBytes: 6 * 1024 * 1024,
       onReopened: () => lifted.settle(),
@@ -188,7 +199,7 @@ describe('a store on a disk that fills up', () => {
       reopened = resolve;
     });
     const start = async (): Promise<Store> => {
-      const engine = new LevelStorage(join(directory, 'data'), system);
+      const engine = new BackloggedStorage(join(directory, 'data'), system);
       const store = new Store(new BufferedStorage(engine, system), system, {
         ...storeOptions,
         ballastBytes: 24 * 1024 * 1024,

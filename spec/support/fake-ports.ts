@@ -273,6 +273,7 @@ export class Frame {
       goesOn: () => {},
       prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       refusal: () => this.refusal,
+      diskRefusal: () => undefined,
       outage: () => this.outage,
       severalMembers: this.coordinator.quorum().n > 1,
       stoodStillSince: () => false,

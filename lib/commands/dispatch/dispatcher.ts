@@ -267,12 +267,24 @@ export class Dispatcher implements Dispatch {
       return hasCeased;
     }
     const refusal = this.#ports.refusal();
-    if (refusal === undefined) return undefined;
+    if (refusal === undefined) return this.#diskRefusal(session, entry, args);
     const runsOthers = entry.isScript || (entry.fullName === 'exec' && session.queue !== undefined);
     if (entry.row.flags.includes('stale') && !runsOthers) return undefined;
     return refusal.of === 'everything' || mayWrite(session, entry, 'writes')
       ? refusal.text
       : undefined;
+  }
+
+  /** EXEC checks its commands again, because the disk may have filled since they were queued. */
+  #diskRefusal(session: Session, entry: CommandEntry, args: readonly Buffer[]): string | undefined {
+    if (entry.writes) return this.#ports.diskRefusal(entry, args, session.db);
+    if (session.queue === undefined || session.queueFailed || entry.fullName !== 'exec')
+      return undefined;
+    for (const command of session.queue) {
+      const refusal = this.#diskRefusal(session, command.entry, command.args);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
   }
 
   #refuse(session: Session, entry: CommandEntry | undefined, text = ''): ErrorReply {

@@ -188,7 +188,10 @@ class Loader {
 
   async #run(db: number, name: string, request: Request): Promise<Reply | undefined> {
     const words = request.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
-    return await this.#call.commands.named(name)?.run(beside(this.#call, db), words);
+    const entry = this.#call.commands.named(name);
+    const refusal = entry?.writes ? this.#call.ports.diskRefusal(entry, words, db) : undefined;
+    if (refusal !== undefined) return new ErrorReply(refusal);
+    return await entry?.run(beside(this.#call, db), words);
   }
 
   /** What is there already stays; that is no failure. */

@@ -100,6 +100,7 @@ class Run implements ScriptRun {
   #checkpointsLeft = 0;
   #memory: MemoryWatch | undefined;
   #loggedBytes = 0;
+  #usesDiskReserve: boolean;
 
   constructor(
     call: Call,
@@ -110,6 +111,7 @@ class Run implements ScriptRun {
     this.keys = keys;
     this.argv = argv;
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
+    this.#usesDiskReserve = flags?.has('allow-oom') === true;
     const { session, ports } = call;
     const unit = unitOf(call);
     this.#startedAtMs = ports.system.clock.monotonicMs();
@@ -129,7 +131,8 @@ class Run implements ScriptRun {
     const refusal =
       refusalOf(entry, args, this.#isReadOnly) ??
       this.#refusalOfUser(entry, args) ??
-      this.#refusalOfNode(entry);
+      this.#refusalOfNode(entry) ??
+      this.#refusalOfDisk(entry, args);
     if (refusal !== undefined) return this.#refused(refusal);
     unitOf(this.#call).asksFor(args);
     const reply =
@@ -189,6 +192,22 @@ class Run implements ScriptRun {
   #refusalOfNode({ writes }: CommandEntry): ErrorReply | undefined {
     const refusal = writes ? this.#call.ports.refusal() : undefined;
     return refusal && new ErrorReply(refusal.text);
+  }
+
+  /**
+   * As with `maxmemory` in Redis, a script that has written is not refused halfway. If the reserve
+   * runs out too, the whole script is rolled back.
+   */
+  #refusalOfDisk(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
+    if (!entry.writes) return undefined;
+    const { ports, session } = this.#call;
+    const refusal = ports.diskRefusal(entry, args, session.db, this.#usesDiskReserve);
+    if (refusal === undefined) {
+      this.#usesDiskReserve = true;
+      return undefined;
+    }
+    if (this.#usesDiskReserve) throw new RedisError(refusal);
+    return new ErrorReply(refusal);
   }
 
   mayCall(args: Buffer[]): boolean | undefined {

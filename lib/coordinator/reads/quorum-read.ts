@@ -338,7 +338,7 @@ export class QuorumRead implements Waiting {
       then();
     };
     if (member === ring.self) {
-      outcomeOf(() => replica.absorb(this.#place, record), over, over);
+      outcomeOf(() => replica.absorbIfFits(this.#place, record), over, over);
       return;
     }
     const body = encodeReplicate(writeHead(this.#parts, this.#place), 0, record);

@@ -35,7 +35,7 @@ export function writeBack(
   const send = (): void => {
     for (const member of members) {
       if (member === ring.self) {
-        outcomeOf(() => replica.absorb(place, record), over, over);
+        outcomeOf(() => replica.absorbIfFits(place, record), over, over);
         continue;
       }
       const body = encodeReplicate(writeHead(parts, place), 0, record);

@@ -11,7 +11,8 @@
  *   varint abilities | varint term (terms.ts) | time of the ring u48 (ms) | varint 1 + round trip
  *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have |
  *   u8 1 if it may lack records that it has held (common/damage.ts) | u8 1 if this process has
- *   emptied its disk (handoff/refill.ts) | client endpoint (ring/client-endpoint.ts)
+ *   emptied its disk (handoff/refill.ts) | u8 1 if its disk is full (full-disks.ts) |
+ *   client endpoint (ring/client-endpoint.ts)
  *
  * There is one flush stamp per database, so n is also the sender's number of databases.
  *
@@ -49,6 +50,7 @@ export interface PingsOptions {
   common(): Abilities;
   /** Whether this node may lack records that it has held. */
   isDamaged(): boolean;
+  isDiskFull?(): boolean;
   /** Told what each ping of a member says of its process. */
   announced(member: number, said: Announced): void;
 }
@@ -57,6 +59,7 @@ export interface Announced {
   /** Drawn at the start of the process. */
   readonly nonce: number;
   readonly abilities: Abilities;
+  readonly isDiskFull?: true;
   readonly term: Term;
   /** See `PingsOptions`. */
   readonly nearestMs: number | undefined;
@@ -113,6 +116,7 @@ export class Pings {
       .varint(this.#options.common())
       .byte(this.#options.isDamaged() ? 1 : 0)
       .byte(isEmptied ? 1 : 0)
+      .byte(this.#options.isDiskFull?.() === true ? 1 : 0)
       .bytes(endpoint)
       .done();
   }
@@ -138,6 +142,7 @@ export class Pings {
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
     // Older nodes do not say it, and count as emptied while they fill themselves anew.
     const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
+    const isDiskFull = !reader.isAtEnd && reader.byte() === 1;
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
     this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
     this.#options.databases.raiseTo(flushStamps.length);
@@ -151,6 +156,7 @@ export class Pings {
       common,
       isDamaged,
       ...optional,
+      ...(isDiskFull && { isDiskFull }),
     });
   }
 }

@@ -74,7 +74,7 @@ export class KeepService {
     const brought = decodeRecord(kept);
     const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
     const access = isLate ? accessOfLate(ring) : 'overwrite';
-    const merged = after(replica.absorb(place, brought, access), (held) =>
+    const merged = after(replica.absorbIfFits(place, brought, access), (held) =>
       encodeHeld(this.#answerTo(brought, held, flags)),
     );
     if ((flags & replicateFlags.synced) === 0) return merged;

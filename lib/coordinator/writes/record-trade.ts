@@ -32,7 +32,7 @@ export async function trade(
     .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
     .then((answer): Later<unknown> => {
       const held = decodeHeld(answer);
-      return held && replica.absorb(place, held);
+      return held && replica.absorbIfFits(place, held);
     });
 }
 

@@ -122,7 +122,7 @@ export class WriteCoordinator {
       context,
       decide: (current) => {
         const seen = context && replica.forgotten.takeOutOfContext(place, context);
-        return decideUpdate(current, update, settings().limits, seen);
+        return replica.ifFits(current, decideUpdate(current, update, settings().limits, seen));
       },
       ...(isBlind && { isPlain: true }),
       ...(context === undefined && !isBlind && { r }),

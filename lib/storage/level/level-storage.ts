@@ -20,6 +20,7 @@ import { StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
 import { pause, type System } from '../../runtime/ports.ts';
 import { markerName, unreadName } from '../clean-stop.ts';
+import { familyRange } from '../keys.ts';
 import type {
   Cursor,
   Engine,
@@ -76,6 +77,11 @@ const readMsMax = 0.5;
 const readsPerProbe = 32;
 /** How much of the engine's log is read; the log of one opening is far smaller. */
 const engineLogBytesMax = 1024 * 1024;
+/** LevelDB compacts level 1 until it is below this size. */
+const levelOneBytesMax = 10 * 1024 * 1024;
+/** Polls without progress until a checkpoint stops waiting: the compaction may have failed. */
+const checkpointPollsMax = 200;
+const checkpointPollMs = 5;
 
 export class LevelStorage implements Engine {
   readonly files: SmallFiles;
@@ -223,6 +229,33 @@ export class LevelStorage implements Engine {
     }
   }
 
+  /** Every table of level 0 has batch rows, so compacting those empties the level. */
+  async checkpoint(): Promise<void> {
+    await this.compact(familyRange('batch'));
+    let bytes = this.#upperLevelBytes();
+    for (let polls = 0; bytes > levelOneBytesMax && polls < checkpointPollsMax; polls += 1) {
+      await pause(this.#system.timers, checkpointPollMs);
+      const before = bytes;
+      bytes = this.#upperLevelBytes();
+      if (bytes < before) polls = 0;
+    }
+  }
+
+  async checkpointBytes(): Promise<number> {
+    const engineFiles = new DiskFiles(this.#levelDirectory);
+    const logs = (await engineFiles.names()).filter((name) => name.endsWith('.log'));
+    return (await totalBytes(engineFiles, logs)) + this.#upperLevelBytes();
+  }
+
+  /** The size of levels 0 and 1, which one compaction rewrites as a whole. */
+  #upperLevelBytes(): number {
+    // The columns of this table start with the level, its number of files and its megabytes.
+    const levels = this.#open()
+      .getProperty('leveldb.stats')
+      .matchAll(/^ +[01] +\d+ +(\d+) /gm);
+    return [...levels].reduce((sum, [, megabytes]) => sum + Number(megabytes) * 2 ** 20, 0);
+  }
+
   async historyBytes(): Promise<number> {
     const files = new DiskFiles(this.#levelDirectory);
     const name = await manifestName(files);
@@ -240,9 +273,7 @@ export class LevelStorage implements Engine {
 
   async remainsBytes(): Promise<number> {
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    const names = await deadTables(engineFiles);
-    const sizes = await Promise.all(names.map((name) => engineFiles.size(name)));
-    return sizes.reduce((sum: number, bytes = 0) => sum + bytes, 0);
+    return totalBytes(engineFiles, await deadTables(engineFiles));
   }
 
   #open(): Level {
@@ -340,6 +371,11 @@ export class LevelStorage implements Engine {
 
 const emptyKey = Buffer.of(0);
 const lastKey = Buffer.of(255);
+
+async function totalBytes(files: DiskFiles, names: readonly string[]): Promise<number> {
+  const sizes = await Promise.all(names.map((name) => files.size(name)));
+  return sizes.reduce((sum: number, bytes = 0) => sum + bytes, 0);
+}
 
 /**
  * What a compaction has written until the disk was full. LevelDB removes it only once it is open,

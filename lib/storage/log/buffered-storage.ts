@@ -239,6 +239,19 @@ export class BufferedStorage implements Storage {
     await this.#engine.compact(range);
   }
 
+  async checkpoint(): Promise<void> {
+    const { log, mover } = this.#open();
+    if (!this.#isWriting) log.rotate();
+    await mover.reached();
+    await mover.trimLog();
+    await this.#engine.checkpoint();
+  }
+
+  /** Buffered rows are written twice more: to the engine's log, and to its tables. */
+  async checkpointBytes(): Promise<number> {
+    return 2 * this.#open().buffer.usedBytes + (await this.#engine.checkpointBytes());
+  }
+
   async sizeBytes(): Promise<number> {
     return (await this.#engine.sizeBytes()) + (this.#opening?.log.bytes ?? 0);
   }

@@ -27,6 +27,8 @@ interface Segment {
   readonly name: string;
   readonly file: LogFile;
   bytes: number;
+  /** No more frames are appended to it. */
+  isComplete: boolean;
   /** The number of its newest frame, and of the newest one on the disk. */
   last: number;
   synced: number;
@@ -103,12 +105,19 @@ export class CommitLog {
     const number = this.#last + 1;
     sealFrame(frame, number, this.#synced, this.#crc32);
     const newest = this.#segments.at(-1);
-    const isFull = newest === undefined || newest.bytes >= this.#fileBytes;
+    const isFull = newest === undefined || newest.isComplete;
     const segment = isFull ? await this.#begin() : newest;
     await segment.file.append(frame);
     segment.bytes += frame.length;
+    segment.isComplete = segment.bytes >= this.#fileBytes;
     segment.last = number;
     this.#last = number;
+  }
+
+  /** Makes the next frame start a new file. Must not be called during an append. */
+  rotate(): void {
+    const newest = this.#segments.at(-1);
+    if (newest !== undefined) newest.isComplete = true;
   }
 
   /** Syncs everything that was appended before the call. */
@@ -127,7 +136,7 @@ export class CommitLog {
   /** Whether a file could go if the engine had all frames up to this one on the disk. */
   mayForget(number: number): boolean {
     const oldest = this.#segments[0];
-    return oldest !== undefined && oldest.bytes >= this.#fileBytes && oldest.last <= number;
+    return oldest?.isComplete === true && oldest.last <= number;
   }
 
   async forget(number: number): Promise<void> {
@@ -157,8 +166,20 @@ export class CommitLog {
     head[magic.length] = format;
     writeU48(head, this.#last + 1, firstAt);
     head.writeUInt32LE(this.#crc32(head.subarray(0, headCrcAt)), headCrcAt);
-    await file.append(head);
-    const segment = { name, file, bytes: headBytes, last: this.#last, synced: this.#last };
+    try {
+      await file.append(head);
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+    const segment = {
+      name,
+      file,
+      bytes: headBytes,
+      isComplete: false,
+      last: this.#last,
+      synced: this.#last,
+    };
     this.#segments.push(segment);
     return segment;
   }

@@ -98,6 +98,14 @@ export class Mover {
     this.#synced = Math.max(this.#synced, end);
   }
 
+  /** Settles once the complete log files whose frames have all moved are removed. */
+  async trimLog(): Promise<void> {
+    await this.#forgetting;
+    this.assertWell();
+    this.#forget();
+    await this.#forgetting;
+  }
+
   /** The engine has failed: nothing moves any more. */
   fail(error: StoreError): void {
     this.#failed(error);
@@ -167,6 +175,8 @@ export class Mover {
       .then(
         () => {
           this.#forgetting = undefined;
+          // More frames may have moved during the sync.
+          if (this.#failure === undefined) this.#forget();
         },
         (error: unknown) => this.#failed(error),
       );

@@ -98,6 +98,14 @@ export class RenewedEngine implements Storage {
     return this.#call(() => this.#engine.compact(range));
   }
 
+  checkpoint(): Promise<void> {
+    return this.#call(() => this.#engine.checkpoint());
+  }
+
+  checkpointBytes(): Promise<number> {
+    return this.#engine.checkpointBytes();
+  }
+
   sizeBytes(): Promise<number> {
     return this.#engine.sizeBytes();
   }

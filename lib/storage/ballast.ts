@@ -1,0 +1,71 @@
+/**
+ * A file that holds disk space for emergencies, such as another program using up the reserve
+ * (disk-space.ts). It has two uses:
+ *
+ * - Opening LevelDB turns its log into tables. A process that starts with no free space removes the
+ *   ballast so that it can serve reads.
+ * - Most of it is lent out so that deletes can run. A small file remains for the first use, which
+ *   is enough because the log stays short on a full disk.
+ */
+import type { SmallFiles, Storage } from './storage.ts';
+
+const wholeName = 'ballast';
+const remainderName = 'ballast-small';
+
+export class Ballast {
+  readonly bytes: number;
+  readonly #remainderBytes: number;
+  readonly #storage: Storage;
+  readonly #files: SmallFiles;
+  #isLent = false;
+
+  constructor(storage: Storage, bytes: number) {
+    this.bytes = bytes;
+    this.#remainderBytes = Math.floor(bytes / 6);
+    this.#storage = storage;
+    this.#files = storage.files;
+  }
+
+  get lentBytes(): number {
+    return this.#isLent ? this.bytes - this.#remainderBytes : 0;
+  }
+
+  /** Creates the file at startup, unless the previous process had lent it out. */
+  async create(): Promise<void> {
+    this.#isLent = (await this.#files.names()).includes(remainderName);
+    if (!this.#isLent) await this.restore();
+  }
+
+  /** Fails with `full` if the whole ballast does not fit. */
+  async restore(): Promise<void> {
+    await this.#files.reserve(wholeName, this.bytes);
+    if (this.#isLent) await this.#files.release(remainderName);
+    this.#isLent = false;
+  }
+
+  async remove(): Promise<void> {
+    await this.#files.release(wholeName);
+    await this.#files.release(remainderName);
+  }
+
+  /**
+   * Frees most of the ballast. Returns false and keeps it if there is too little data to delete, or
+   * if the storage could not work off its backlog even then: trying would put reads at risk.
+   */
+  async lend(): Promise<boolean> {
+    const storage = this.#storage;
+    const names = await this.#files.names();
+    const remainsBytes = await storage.remainsBytes();
+    const availableBytes =
+      (await this.#files.freeBytes()) +
+      remainsBytes +
+      (names.includes(wholeName) ? this.bytes : 0) -
+      (names.includes(remainderName) ? 0 : this.#remainderBytes);
+    if (availableBytes < (await storage.checkpointBytes()) + this.#remainderBytes) return false;
+    if ((await storage.sizeBytes()) - remainsBytes < this.bytes / 2) return false;
+    this.#isLent = true;
+    await this.#files.release(wholeName);
+    await this.#files.reserve(remainderName, this.#remainderBytes);
+    return true;
+  }
+}
