@@ -122,12 +122,12 @@ groups:
   - name: redynamo-storage
     rules:
       - alert: RedynamoStorageReadOnly
-        expr: redynamo_storage_writable == 0
+        expr: redynamo_storage_state{state="fenced"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "The storage of {{ $labels.instance }} refuses writes."
-          description: The disk is full or has failed. The log has the error.
+          description: A write to the disk has failed. The log has the error.
 
       - alert: RedynamoStorageDamaged
         expr: redynamo_storage_state{state="degraded"} == 1
@@ -136,9 +136,16 @@ groups:
           summary: "{{ $labels.instance }} has found lost or corrupt records."
           description: Check the disk. A ring repairs the records; a single node needs a backup.
 
+      - alert: RedynamoDiskFull
+        expr: redynamo_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, and it refuses new data."
+          description: Delete keys or add disk space. Reads and deletes still work.
+
       - alert: RedynamoDiskLow
         expr: >-
-          redynamo_disk_free_bytes < 2 ^ 30
+          redynamo_disk_free_bytes < redynamo_disk_reserve_bytes + 2 ^ 30
           or redynamo_disk_free_bytes < 0.2 * redynamo_storage_bytes
         for: 5m
         labels: { severity: warning }

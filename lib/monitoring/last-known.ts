@@ -1,7 +1,7 @@
 import { nothing } from '../base/later.ts';
 import { atMost, type Timers } from '../runtime/ports.ts';
 
-/** Maximum time that a scrape waits for a peer or the disk. */
+/** Maximum time that a scrape waits for peers. */
 export const refreshWaitMs = 100;
 
 /**

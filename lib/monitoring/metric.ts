@@ -44,7 +44,7 @@ export function secondsGauge(field: string, help: string, name: string): Metric 
 }
 
 /** An INFO field in which a negative value means "none"; the series is absent then. */
-export function optionalGauge(field: string, help: string, name: string): Metric {
+export function optionalGauge(field: string, help: string, name: string = field): Metric {
   const collect = (snapshot: Snapshot): number | undefined => {
     const value = infoNumber(snapshot, field) ?? -1;
     return value < 0 ? undefined : value;

@@ -11,7 +11,6 @@ export interface NodeSnapshot extends Omit<Measures, 'countKeys'> {
   readonly members: readonly Pick<MemberView, 'id' | 'name' | 'state'>[];
   /** Non-empty databases, as in INFO keyspace. */
   readonly keyspace: readonly KeyCounts[];
-  readonly diskFreeBytes: number | undefined;
   readonly hintQuotaBytes: number;
   readonly cacheLimitBytes: number;
 }

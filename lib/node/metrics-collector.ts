@@ -3,27 +3,20 @@ import type { Dispatcher } from '../commands/dispatch/dispatcher.ts';
 import type { KeyCounts } from '../commands/server/info.ts';
 import { LastKnown } from '../monitoring/last-known.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import type { SmallFiles } from '../storage/storage.ts';
 import type { Anatomy } from './anatomy.ts';
 
 export function metricsCollector(
   { system, config, coordination }: Pick<Anatomy, 'system' | 'config' | 'coordination'>,
   dispatcher: Pick<Dispatcher, 'measure'>,
-  files: Pick<SmallFiles, 'freeBytes'>,
 ): () => Promise<NodeSnapshot> {
   const keyCounts = new LastKnown<readonly KeyCounts[]>(system.timers);
-  const freeBytes = new LastKnown<number>(system.timers);
   return async () => {
     const { countKeys, ...measures } = await dispatcher.measure();
-    const [keyspace = [], diskFreeBytes] = await Promise.all([
-      keyCounts.refresh(countKeys),
-      freeBytes.refresh(() => files.freeBytes()),
-    ]);
+    const keyspace = (await keyCounts.refresh(countKeys)) ?? [];
     return {
       ...measures,
       members: coordination.ring().members,
       keyspace,
-      diskFreeBytes,
       hintQuotaBytes: config.number('hint-quota-bytes'),
       cacheLimitBytes: config.number('cache-bytes'),
     };

@@ -151,7 +151,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
 
   return {
     dispatch,
-    measure: metricsCollector(anatomy, dispatch, storage.files),
+    measure: metricsCollector(anatomy, dispatch),
     notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
     stop: () => stop(anatomy, shelf),
