@@ -46,6 +46,12 @@ describe('rename-command', () => {
     expect(peer.now(peer.connect(), 'incr k')).to.match(/^-ERR unknown command/);
   });
 
+  it('does not let a read-only script publish under an alias', async () => {
+    const frame = new Frame({ directives: [['rename-command', 'publish', 'emit']] });
+    const reply = await frame.run(frame.connect(), "eval_ro return(redis.call('emit','c','m')) 0");
+    expect(reply).to.match(/^-ERR Write commands are not allowed from read-only scripts/);
+  });
+
   it('holds in scripts, whichever node runs them', async () => {
     const directives = [
       ['rename-command', 'incr', 'add'],

@@ -318,7 +318,7 @@ function refusalOf(
   if (entry.notInScripts) {
     return new ErrorReply('ERR This Redis command is not allowed from script');
   }
-  if (isReadOnly && (entry.writes || asWrites.has(entry.name))) {
+  if (isReadOnly && (entry.writes || asWrites.has(entry.fullName))) {
     return new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
   }
   return undefined;
