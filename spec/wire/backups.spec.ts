@@ -52,6 +52,13 @@ describe('backups', () => {
     });
   });
 
+  it('point DYN.LOAD to a dump that an empty save has displaced', async () => {
+    put('dump.rdb', `REDIS0009\x00\x01k\x01v\xff${'\x00'.repeat(8)}`);
+    await run('SAVE');
+    expect(String(await run('DYN.LOAD'))).to.include('kept as "dump.rdb.kept-1"');
+    expect(await run('DYN.LOAD FILE dump.rdb.kept-1')).to.equal(1);
+  });
+
   it('refuse reserved names and unreadable files', async () => {
     symlinkSync(join(server.dir, 'missing'), join(server.dir, 'dump.rdb'));
     expect(String(await run('SAVE'))).to.match(/cannot read the existing file dump.rdb/);

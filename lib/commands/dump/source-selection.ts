@@ -33,7 +33,7 @@ export async function selectSource(ports: Ports, choice: SourceChoice): Promise<
   if (path === undefined && choice === 'aof') {
     throw new RedisError('ERR there is no append-only file in dir');
   }
-  if (path === undefined) return sourceAt(ports, dump);
+  if (path === undefined) return onlyDump(ports, dump);
   const aof: Source = { ...(await sourceAt(ports, path)), format: 'aof' };
   if (choice === 'aof' || path === dump || (await entryAt(ports, dump)) === undefined) return aof;
   const head = await readHead(ports, dump, headBytes);
@@ -45,6 +45,18 @@ export async function selectSource(ports: Ports, choice: SourceChoice): Promise<
   throw new LoadError(
     `dir holds both ${JSON.stringify(dump)} and ${JSON.stringify(path)}: ` +
       'choose with DYN.LOAD RDB or DYN.LOAD AOF',
+  );
+}
+
+/** A SAVE before the import renames the Redis dump and leaves an empty one in its place. */
+async function onlyDump(ports: Ports, dump: string): Promise<Source> {
+  const source = await sourceAt(ports, dump);
+  const kept = (await list(ports, '')).find(({ name }) => name.startsWith(`${dump}.kept-`));
+  if (kept === undefined || !isOwnFile(await readHead(ports, dump, headBytes))) return source;
+  if (!(await isEmpty(ports, source))) return source;
+  throw new LoadError(
+    `${JSON.stringify(dump)} is empty, and an earlier dump was kept as ` +
+      `${JSON.stringify(kept.name)}: load that one with DYN.LOAD FILE`,
   );
 }
 
