@@ -97,7 +97,7 @@ export class Reclaimer {
 
   async #estimateGarbage(): Promise<void> {
     this.#isEstimateDue = false;
-    const sizeBytes = await this.#storage.sizeBytes();
+    const sizeBytes = (await this.#storage.sizeBytes()) - (await this.#storage.remainsBytes());
     // Recent writes may be in both the commit log and the engine.
     const newBytes = 2 * (this.#options.commit.acceptedBytes - this.#acceptedBeforeScan);
     this.compactor.count(Math.max(0, sizeBytes - this.#liveBytes - newBytes), 0);
