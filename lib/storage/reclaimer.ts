@@ -89,10 +89,12 @@ export class Reclaimer {
     if (!isWritable()) return;
     const { isFull, freeBytes } = this.space;
     if (this.#isEstimateDue) await this.#estimateGarbage();
-    if (ballast.lentBytes === 0) {
-      if (isFull && freeBytes < compactionBytesMax) await ballast.lend();
-    } else if (!isFull && !this.compactor.isRunning) await ballast.restore();
     this.compactor.poll();
+    if (ballast.lentBytes === 0) {
+      // During a pass, a reader may keep the input of one compaction until the next has finished.
+      const neededBytes = compactionBytesMax * (this.compactor.isRunning ? 2 : 1);
+      if (isFull && freeBytes < neededBytes) await ballast.lend();
+    } else if (!isFull && !this.compactor.isRunning) await ballast.restore();
   }
 
   async #estimateGarbage(): Promise<void> {
