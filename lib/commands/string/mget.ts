@@ -2,12 +2,16 @@
  * MGET. A small request starts all its reads at once, so that no write falls between them. A large
  * request (see `largeRequestArguments`) runs in slices and is not a snapshot, so its reply is
  * streamed: the next values are read only after the client has taken the previous ones.
+ *
+ * On a single node no write falls within a slice, so slices keep their full length whatever the
+ * values are. A ring has no such guarantee, and sizes its slices by bytes.
  */
+import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
 import { AggregateHeader, noReply, Replies, type Reply } from '../../protocol/reply.ts';
 import { replyBytes } from '../../protocol/reply-size.ts';
 import { nextTurn } from '../../runtime/in-turns.ts';
-import { bytesOrNull, readString } from '../access.ts';
+import { bytesOrNull, lookUpAny, readString } from '../access.ts';
 import type { Call, Handler } from '../command.ts';
 import { largeRequestArguments } from '../dispatch.ts';
 import { readEach } from '../fan-out.ts';
@@ -16,7 +20,7 @@ import type { ReplyStream } from '../session.ts';
 
 /** Replies up to this size are sent whole, so a failed read still yields an error reply. */
 const partBytes = 16 * 1024 * 1024;
-/** Value sizes are unknown at first, so slices start small and grow. */
+/** Value sizes are unknown at first, so slices on a ring start small and grow. */
 const firstSliceKeys = 16;
 const sliceGrowth = 8;
 
@@ -37,30 +41,55 @@ function readValues(call: Call, keys: readonly Buffer[]): Later<Reply> {
   return after(values, (all) => budget.finish(all));
 }
 
+/** Like `readValues`, but holds the value of a repeated key only once. */
+async function readSlice(call: Call, keys: readonly Buffer[]): Promise<Reply> {
+  const budget = new ReplyBudget(call);
+  const firstIndexes = new Map<string, number>();
+  const sources = keys.map((key, index) => {
+    const name = hashableKey(key);
+    if (!firstIndexes.has(name)) firstIndexes.set(name, index);
+    return firstIndexes.get(name) ?? index;
+  });
+  const values = await readEach<Reply>(call, keys, (key, index) => {
+    if (budget.isExceeded) return null;
+    // A repeated key still counts as a keyspace hit or miss.
+    if (sources[index] !== index) return after(lookUpAny(call, key, true), () => null);
+    return after(readString(call, key), (shown) => budget.admit(bytesOrNull(shown)));
+  });
+  return budget.finish(sources.map((index) => values[index] ?? null));
+}
+
 async function streamValues(
   call: Call,
   keys: readonly Buffer[],
   stream: ReplyStream,
 ): Promise<Reply> {
+  const { severalMembers } = call.ports;
   let part: Reply[] = [new AggregateHeader('array', keys.length)];
   let bytes = 0;
-  let sliceKeys = firstSliceKeys;
+  let sliceKeys = severalMembers ? firstSliceKeys : largeRequestArguments;
   let at = 0;
   while (!call.session.isGone) {
-    const values = await readValues(call, keys.slice(at, at + sliceKeys));
+    const values = await readSlice(call, keys.slice(at, at + sliceKeys));
     if (!Array.isArray(values)) return values;
-    part.push(...values);
+    for (const value of values) {
+      if (bytes >= partBytes) {
+        await stream.sendPart(new Replies(part));
+        part = [];
+        bytes = 0;
+      }
+      part.push(value);
+      bytes += replyBytes(value);
+    }
     at += values.length;
     if (at === keys.length) return new Replies(part);
-    bytes += replyBytes(values);
-    const fitting = Math.ceil(partBytes / Math.max(...values.map(replyBytes)));
-    sliceKeys = Math.min(fitting, sliceKeys * sliceGrowth, largeRequestArguments);
-    if (bytes >= partBytes) {
-      await stream.sendPart(new Replies(part));
-      part = [];
-      bytes = 0;
-    }
+    if (severalMembers) sliceKeys = nextSliceKeys(values);
     await nextTurn(call.ports.system.timers);
   }
   return noReply;
+}
+
+function nextSliceKeys(previous: readonly Reply[]): number {
+  const fitting = Math.ceil(partBytes / Math.max(...previous.map(replyBytes)));
+  return Math.min(fitting, previous.length * sliceGrowth, largeRequestArguments);
 }
