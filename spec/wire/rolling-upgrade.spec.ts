@@ -1,0 +1,131 @@
+/** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
+import { expect } from 'chai';
+import { RawClient } from '../support/raw-client.ts';
+import { previousRelease, releasedProgram } from '../support/released-build.ts';
+import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
+
+/** For each type, a write that adds item number `n`, and a read that counts the items. */
+const types: Record<string, (key: string, n: number) => readonly [string, string]> = {
+  string: (key) => [`APPEND ${key} x`, `STRLEN ${key}`],
+  counter: (key) => [`INCR ${key}`, `GET ${key}`],
+  bitmap: (key, n) => [`SETBIT ${key} ${n} 1`, `BITCOUNT ${key}`],
+  hyperloglog: (key, n) => [`PFADD ${key} ${n}`, `PFCOUNT ${key}`],
+  hash: (key, n) => [`HSET ${key} ${n} x`, `HLEN ${key}`],
+  list: (key, n) => [`RPUSH ${key} ${n}`, `LLEN ${key}`],
+  set: (key, n) => [`SADD ${key} ${n}`, `SCARD ${key}`],
+  zset: (key, n) => [`ZADD ${key} ${n} ${n}`, `ZCARD ${key}`],
+  geo: (key, n) => [`GEOADD ${key} ${n} ${n} ${n}`, `ZCARD ${key}`],
+  stream: (key, n) => [`XADD ${key} * n ${n}`, `XLEN ${key}`],
+};
+
+function run({ client }: RingNode, line: string): Promise<unknown> {
+  const [command = '', ...args] = line.split(' ');
+  return client.call(command, args);
+}
+
+describe('a rolling upgrade from the previous release', () => {
+  let ring: RingProcess;
+  let upgraded = 0;
+  let items = 0;
+  /** One hash tag per node, for which that node is the first owner. */
+  const tags = new Map<string, string>();
+
+  /** Adds an item to every key through each node, and counts the items through the next node. */
+  async function writeEveryType(): Promise<void> {
+    for (const [index, node] of ring.nodes.entries()) {
+      items += 1;
+      const commands = [...tags.values()].flatMap((tag) =>
+        Object.entries(types).map(([type, commandsFor]) => commandsFor(tag + type, items)),
+      );
+      await Promise.all(commands.map(([write]) => run(node, write)));
+      for (const [, read] of commands) {
+        expect(Number(await run(ring.node((index + 1) % 3), read)), read).to.equal(items);
+      }
+    }
+  }
+
+  before(async function () {
+    const previous = releasedProgram(previousRelease);
+    if (previous === undefined) this.skip();
+    ring = await RingProcess.start({
+      nodes: 3,
+      program: (index) => (index < upgraded ? undefined : previous),
+    });
+    await ring.settled();
+    for (let index = 0; tags.size < 3; index += 1) {
+      const [owner = ''] = await ring.node(0).ownersOf(`{${index}}`);
+      tags.set(owner, `{${index}}`);
+    }
+    await writeEveryType();
+  });
+
+  after(() => ring?.remove());
+
+  for (const count of [1, 2, 3]) {
+    describe(`with ${count} of 3 nodes upgraded`, () => {
+      const isMixed = count < 3;
+      let client: RawClient | undefined;
+
+      before(async () => {
+        await ring.node(count - 1).kill('SIGTERM');
+        upgraded = count;
+        await ring.restart(count - 1);
+        await ring.allUp();
+        for (const node of ring.nodes.slice(0, count)) {
+          const isInformed = async () => Number(await node.info('members_outdated')) === 3 - count;
+          await until(`${node.name} knows the version of each member`, isInformed);
+        }
+      });
+
+      afterEach(() => client?.close());
+
+      it('keeps and accepts writes of every type', writeEveryType);
+
+      it('forwards replies with repeated values between all nodes', async () => {
+        const value = String(count).repeat(100_000);
+        const fields = Array(20).fill('field');
+        for (const tag of tags.values()) {
+          await ring.node(0).client.hset(`${tag}long`, 'field', value);
+          for (const node of ring.nodes) {
+            const replies = await node.client
+              .multi()
+              .incr(`${tag}n`)
+              .hmget(`${tag}long`, ...fields)
+              .exec();
+            expect(replies?.[1]).to.deep.equal([null, fields.map(() => value)]);
+          }
+        }
+      });
+
+      it(`tracks ${isMixed ? 'declared' : 'undeclared'} keys of a forwarded script`, async () => {
+        const declared = `${tags.get('n3')}declared`;
+        const key = isMixed ? declared : `${tags.get('n3')}undeclared`;
+        await ring.node(2).client.set(key, 'cached');
+        const reader = await RawClient.connect(ring.node(0).port, { undecoded: true });
+        client = reader;
+        const receive = (text: string) =>
+          until(`${text} is received`, async () => reader.received.includes(text));
+        reader.send('HELLO 3\r\nCLIENT TRACKING ON\r\n');
+        reader.send(`EVAL "return redis.call('GET', ARGV[1])" 1 ${declared} ${key}\r\n`);
+        await receive('cached');
+        await ring.node(2).client.set(key, 'changed');
+        await receive(`invalidate\r\n*1\r\n$${key.length}\r\n${key}\r\n`);
+      });
+
+      it(`${isMixed ? 'refuses' : 'restricts'} a forwarded script under a db= rule`, async () => {
+        const key = `${tags.get('n3')}guarded`;
+        await run(ring.node(0), 'ACL SETUSER tenant reset on >secret ~* +@all db=0');
+        client = await RawClient.connect(ring.node(0).port);
+        expect(await client.command('AUTH', 'tenant', 'secret')).to.equal('OK');
+        expect(await client.command('SET', key, 0)).to.equal('OK');
+        const script = "redis.call('SELECT', ARGV[1]) return redis.call('INCR', KEYS[1])";
+        const refusal = /db= rule has to wait until all members/;
+        const allowed = await client.command('EVAL', script, 1, key, 0);
+        expect(String(allowed)).to.match(isMixed ? refusal : /^1$/);
+        const denied = await client.command('EVAL', script, 1, key, 1);
+        expect(String(denied)).to.match(isMixed ? refusal : /ERR The user .*database/);
+        expect(await client.command('GET', key)).to.equal(isMixed ? '0' : '1');
+      });
+    });
+  }
+});
