@@ -1,15 +1,34 @@
-/**
- * Two of the three kinds of failure (the third, a broken program, is `assert`).
- *
- * A `RedisError` is an expected outcome that a client is told about: its message is the whole RESP
- * error text, code first (`ERR syntax error`, `CLUSTERDOWN need 2 replicas, 1 reachable`). A
- * `StoreError` says that the disk failed; only `storage/` creates it.
- */
+/** Expected failures. A bug in this program is reported with `assert` instead. */
+import { defaultErrorCode, type ErrorCode, wireText } from './error-codes.ts';
+
+/** An error for a client or a peer. The message is the complete RESP error, prefix included. */
 export class RedisError extends Error {
-  constructor(text: string) {
+  readonly code: ErrorCode;
+
+  constructor(text: string, code: ErrorCode = defaultErrorCode(text)) {
     super(text);
     this.name = 'RedisError';
+    this.code = code;
   }
+}
+
+/**
+ * Returned when this node is no longer the coordinator. The write was not applied, so the sender
+ * may retry it.
+ */
+export class NotCoordinator extends RedisError {
+  constructor() {
+    super(wireText.notCoordinator, 'not-coordinator');
+  }
+}
+
+export function hasCode(error: unknown, code: ErrorCode): boolean {
+  return error instanceof RedisError && error.code === code;
+}
+
+/** True if the ring could not serve the request. Nothing was written, and a retry may succeed. */
+export function isUnavailable(error: unknown): boolean {
+  return hasCode(error, 'unavailable') || hasCode(error, 'not-coordinator');
 }
 
 export const syntaxError = 'ERR syntax error';
@@ -30,6 +49,11 @@ const storeErrorCodes = {
 
 export type StoreErrorCode = keyof typeof storeErrorCodes;
 
+export function isStoreErrorCode(code: string): code is StoreErrorCode {
+  return Object.hasOwn(storeErrorCodes, code);
+}
+
+/** A failure of the disk or the storage engine. */
 export class StoreError extends Error {
   readonly code: StoreErrorCode;
   readonly detail: string | undefined;

@@ -4,7 +4,9 @@
  * (units/key-waits.ts) and tries again whenever it is called. Inside MULTI and scripts it is tried
  * once and never waits, as in Redis.
  */
-import { RedisError } from '../base/errors.ts';
+
+import type { ErrorCode } from '../base/error-codes.ts';
+import { hasCode, isUnavailable, RedisError } from '../base/errors.ts';
 import { Deferred, isLater, type Later } from '../base/later.ts';
 import { nullArray, type Reply } from '../protocol/reply.ts';
 import { argument, double, ownAll } from './arguments.ts';
@@ -187,10 +189,10 @@ async function tryAgain(
     return await command.attempt(call, args);
   } catch (error) {
     if (isPassing(call, command, error)) {
-      const isFinal = command.keysOf(args).length === 1 || codeOf(error) === 'UNCERTAIN';
+      const isFinal = command.keysOf(args).length === 1 || hasCode(error, 'uncertain');
       return isFinal ? undefined : tryEach(call, command, args);
     }
-    if (!(error instanceof RedisError && ofOtherKeys.has(codeOf(error)))) throw error;
+    if (!(error instanceof RedisError && ofOtherKeys.has(error.code))) throw error;
     if (command.endOf === undefined) return tryEach(call, command, args);
     return command.endOf(error, call, args).then(
       (end) => (end === undefined ? null : Promise.reject(end)),
@@ -201,7 +203,7 @@ async function tryAgain(
 }
 
 /** Errors of a try whose keys are no longer what they were when the client began to wait. */
-const ofOtherKeys: ReadonlySet<string | undefined> = new Set(['WRONGTYPE', 'NOGROUP']);
+const ofOtherKeys: ReadonlySet<ErrorCode> = new Set(['wrong-type', 'no-group']);
 
 /** One key cannot be had, or holds something else by now. It must not hide what others have. */
 async function tryEach(
@@ -216,11 +218,10 @@ async function tryEach(
       const reply = await command.attempt(call, command.alone(args, at));
       if (!isNothing(reply)) return reply;
     } catch (error) {
-      const code = codeOf(error);
-      if (code === 'WRONGTYPE') continue;
+      if (hasCode(error, 'wrong-type')) continue;
       if (!isPassing(call, command, error)) throw error;
       // An element may have been taken.
-      if (code === 'UNCERTAIN') return undefined;
+      if (hasCode(error, 'uncertain')) return undefined;
       hasFailed = true;
     }
   }
@@ -229,13 +230,8 @@ async function tryEach(
 
 /** The owner of the key cannot be reached, or has not answered. */
 function isPassing({ ports }: Call, { comesBack }: Blocking, error: unknown): boolean {
-  const code = codeOf(error);
-  if (code === 'UNCERTAIN') return comesBack === true && ports.members.allCan('parcels');
-  return code === 'CLUSTERDOWN' || code === 'UNAVAILABLE';
-}
-
-function codeOf(error: unknown): string | undefined {
-  return error instanceof RedisError ? error.message.split(' ', 1)[0] : undefined;
+  if (hasCode(error, 'uncertain')) return comesBack === true && ports.members.allCan('parcels');
+  return isUnavailable(error);
 }
 
 /** By the monotonic clock; 0: never. Returns what takes it back. */

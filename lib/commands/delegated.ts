@@ -20,13 +20,13 @@ import { assert } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { copied, unborrowed } from '../base/bytes.ts';
-import { RedisError } from '../base/errors.ts';
+import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { Unanswered } from '../coordinator/common/unanswered.ts';
 import type { Ticket } from '../coordinator/succession/hold-back.ts';
-import { ceased, timesAnew } from '../coordinator/succession/succession.ts';
+import { timesAnew } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { encodeReply, readReply } from '../protocol/reply-codec.ts';
 import { slotOf } from '../ring/slots.ts';
@@ -34,7 +34,7 @@ import { keyText } from '../units/unit.ts';
 import type { ChangeWatch } from './client-caches.ts';
 import type { Call } from './command.ts';
 import type { CommandIndex } from './command-index.ts';
-import { errorReply, unknownCommand, wrongArgumentCount } from './errors.ts';
+import { unknownCommand, wrongArgumentCount } from './errors.ts';
 import { collectingReads, prepareTracking, writeReadKeys } from './forwarded-reads.ts';
 import type { Ports } from './ports.ts';
 import { type QueuedCommand, Session, type Watched } from './session.ts';
@@ -62,9 +62,6 @@ interface DelegatedBatch extends Batch {
   /** The answer lists the keys that were read (forwarded-reads.ts). */
   readonly reportsReads?: boolean;
 }
-
-/** The answer to a batch that has not begun, because the node coordinates no more. */
-export const hasCeased: string = errorReply(new RedisError(ceased)).text;
 
 /**
  * Has the peer run the batch; its answer is that of EXEC. If the peer has not begun it, or does not
@@ -97,7 +94,7 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   const answer = after(pubsub.settled(), () =>
     holdBack.admits(ticket)
       ? orAnew(sending, call.ports.delegate(peer, body), timesAnew)
-      : sendLater(sending, new RedisError(ceased), timesAnew, { peer }),
+      : sendLater(sending, new NotCoordinator(), timesAnew, { peer }),
   );
   const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
   return after(answer, (bytes) => {
@@ -144,7 +141,7 @@ function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<B
 }
 
 function mayRepeat(sending: Sending, error: RedisError): boolean {
-  if (!(error instanceof Unanswered)) return error.message === ceased;
+  if (!(error instanceof Unanswered)) return error.code === 'not-coordinator';
   return !error.mayHaveHappened || onlyReads(sending);
 }
 
@@ -232,7 +229,7 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   const exec = ownNames.find(execRequest);
   assert(exec !== undefined, 'the table has EXEC');
   return after(exec.runUncounted(call, []), (reply) => {
-    if (reply instanceof ErrorReply && reply.text === hasCeased) throw new RedisError(ceased);
+    if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
     return after(call.ports.pubsub.settled(), () => encodeAnswer(call, reply));
   });
 }

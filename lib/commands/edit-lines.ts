@@ -8,9 +8,9 @@
  * ring in-flight.ts), so nothing of its own overtakes. Over a ring the time in line is part of its
  * `request-timeout-ms`.
  */
-import { RedisError } from '../base/errors.ts';
+import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
-import { ceased, timesAnew } from '../coordinator/succession/succession.ts';
+import { timesAnew } from '../coordinator/succession/succession.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Timer } from '../runtime/ports.ts';
 import { keyText } from '../units/unit.ts';
@@ -152,12 +152,12 @@ function runTogether(first: Waiting, all: readonly Waiting[]): Later<readonly Re
   const { call, handler, args, sinceMs } = first;
   const { session, ports } = call;
   const { db, r, w } = session;
-  if (ports.stoodStillSince(sinceMs)) throw new RedisError(ceased);
+  if (ports.stoodStillSince(sinceMs)) throw new NotCoordinator();
   if (all.length === 1) return after(handler(call, args), (reply) => [reply]);
   const key = argument(args, 1);
   const attempt = (movesLeft: number): Later<readonly Reply[]> => {
     const node = ports.units.nodeFor(db, [key]);
-    if (node === 'several') throw new RedisError(ceased);
+    if (node === 'several') throw new NotCoordinator();
     if (node !== 'here') {
       for (const one of all) noteWrite(one.call, db, key);
       const batch = { watched: [], commands: all.map((one) => one.args), isCounted: true };

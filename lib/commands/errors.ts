@@ -3,7 +3,9 @@
  * RedisError, whose text is the reply; the storage throws StoreErrors, which get a clear text here.
  * Any other error is a bug of this program and stops the node.
  */
-import { RedisError, StoreError, type StoreErrorCode } from '../base/errors.ts';
+
+import { withoutPrefix } from '../base/error-codes.ts';
+import { isUnavailable, RedisError, StoreError, type StoreErrorCode } from '../base/errors.ts';
 import { ErrorReply } from '../protocol/reply.ts';
 
 export const noAuth = 'NOAUTH Authentication required.';
@@ -95,18 +97,29 @@ function dataDirectory(reason: string): string {
   );
 }
 
-/** The answer to a failure; rethrows what no client may be told. */
+/** An error reply from the node that ran a forwarded command. It reaches the client verbatim. */
+export class RelayedError extends RedisError {
+  constructor({ text, code }: ErrorReply) {
+    super(text, code);
+  }
+}
+
+/** Converts an expected failure to a reply. Anything else is a bug, and is rethrown. */
 export function errorReply(error: unknown): ErrorReply {
-  if (error instanceof RedisError) return new ErrorReply(forClients(error.message));
-  if (error instanceof StoreError)
-    return new ErrorReply(storeErrorTexts[error.code](error.message));
-  throw error;
+  if (error instanceof RedisError) return new ErrorReply(clientText(error), false, error.code);
+  if (!(error instanceof StoreError)) throw error;
+  const text = storeErrorTexts[error.code](error.message);
+  return new ErrorReply(text, false, error.code === 'corrupt' ? 'corrupt' : undefined);
 }
 
 /**
- * Members say CLUSTERDOWN to each other of a request that was refused. To a client it would mean
- * that this node refuses everything (`error-codes.ts`).
+ * Peers use the prefix CLUSTERDOWN for a single refused request. Clients get UNAVAILABLE, because
+ * their libraries react to CLUSTERDOWN by repeating whole pipelines (`error-prefixes.ts`).
  */
-function forClients(text: string): string {
-  return text.replace('CLUSTERDOWN ', 'UNAVAILABLE ');
+function clientText(error: RedisError): string {
+  if (error instanceof RelayedError || !isUnavailable(error)) return error.message;
+  if (error.code === 'not-coordinator') {
+    return 'UNAVAILABLE the coordinator is changing; nothing was written, so it is safe to retry';
+  }
+  return `UNAVAILABLE ${withoutPrefix(error.message)}`;
 }

@@ -14,6 +14,7 @@ import { Deferred, isLater, type Later } from '../base/later.ts';
 import { NotHere, type Unit } from '../units/unit.ts';
 import type { Call } from './command.ts';
 import { largeRequestArguments } from './dispatch.ts';
+import { errorReply } from './errors.ts';
 import type { Ports } from './ports.ts';
 
 /** How many keys are started in one slice. */
@@ -75,14 +76,14 @@ function uncertainIfPartial(failures: readonly unknown[], keysCount: number): un
   if (failures.length === keysCount || !(first instanceof Error)) return first;
   const writtenCount = keysCount - failures.length;
   return new RedisError(
-    `UNCERTAIN ${writtenCount} of ${keysCount} keys written, then: ${first.message}`,
+    `UNCERTAIN ${writtenCount} of ${keysCount} keys written, then: ${errorReply(first).text}`,
   );
 }
 
 /** True for a failure after which the write has certainly not happened. */
 function isRefusal(failure: unknown): boolean {
   if (failure instanceof StoreError) return failure.code !== 'unknown';
-  return failure instanceof RedisError && !failure.message.startsWith('UNCERTAIN');
+  return failure instanceof RedisError && failure.code !== 'uncertain';
 }
 
 class FanOut<T> {

@@ -5,7 +5,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { fromMapKey, mapKey } from '../base/bytes.ts';
-import { RedisError, wrongType } from '../base/errors.ts';
+import { hasCode } from '../base/errors.ts';
 import type { Later } from '../base/later.ts';
 import { Elements } from '../collections/elements.ts';
 import { valueOfScore } from '../collections/scores.ts';
@@ -75,7 +75,7 @@ async function measured(call: Call, key: Buffer, kinds: Sources): Promise<Source
     try {
       return { key, size: Number(await ask(call, 'zcard', key)), asks: 'zmscore' };
     } catch (error) {
-      if (!(error instanceof RedisError && error.message === wrongType)) throw error;
+      if (!hasCode(error, 'wrong-type')) throw error;
     }
   }
   return { key, size: Number(await ask(call, 'scard', key)), asks: 'smismember' };

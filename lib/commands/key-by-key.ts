@@ -4,7 +4,6 @@
  * may come between.
  */
 import { emptyBytes } from '../base/bytes.ts';
-import { RedisError } from '../base/errors.ts';
 import { scoreOfValue } from '../collections/scores.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { ErrorReply, NullArray, nullArray, type Reply } from '../protocol/reply.ts';
@@ -12,6 +11,7 @@ import { noOwnerOfAll, refusingApart } from './apart.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
 import { checkCopied, storeElements, together } from './elements.ts';
+import { RelayedError } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
 import type { KeyEvent } from './notifier.ts';
 import { within } from './together.ts';
@@ -94,6 +94,6 @@ async function replaceAt(
   const commands = [[Buffer.from('DEL'), key], ...(words.length === 0 ? [] : [add])];
   const replies = await delegate(call, peer, { watched: [], commands, isCounted: true });
   const failed = [replies].flat().find((reply) => reply instanceof ErrorReply);
-  if (failed instanceof ErrorReply) throw new RedisError(failed.text);
+  if (failed instanceof ErrorReply) throw new RelayedError(failed);
   return elements.length;
 }

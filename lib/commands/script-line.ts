@@ -1,15 +1,10 @@
-/**
- * Scripts that a client sends one behind the other, in a ring. Every unit of work there costs
- * messages to other nodes. So those that come while one is unanswered wait in line, and once it is
- * answered they run in their order, as one unit.
- */
-import { RedisError } from '../base/errors.ts';
+import { hasCode, NotCoordinator } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import { ErrorReply, type Reply } from '../protocol/reply.ts';
 import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
+import { RelayedError } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
 import { asUnit, replyOf, untilTurnEnds, within } from './together.ts';
 
@@ -18,13 +13,6 @@ const togetherMax = 100;
 
 /** The bytes of one client's scripts that may wait. */
 const waitingBytesMax = 1024 * 1024;
-
-/**
- * Refusals of a whole unit for what one of its scripts has done: it has used a key of other owners,
- * names another one in each run, or was ended after it had emptied a database. Unlike other errors
- * they leave nothing.
- */
-const ofOne = /^CROSSSLOT |^TRYAGAIN |stack overflow|not enough memory|has changed nothing/;
 
 interface Kind {
   /** Runs a script in a unit that has begun. */
@@ -104,14 +92,14 @@ export class ScriptLine {
       this.#goOn(call);
     };
     const failed = (error: unknown): void => {
-      const isOfOne =
-        scripts.length > 1 && error instanceof RedisError && ofOne.test(error.message);
+      // One script can abort the whole batch. Nothing was written, so rerun them one by one.
+      const isOfOne = scripts.length > 1 && hasCode(error, 'aborted');
       if (isOfOne) this.#suspects = scripts.length;
       end(isOfOne ? 0 : scripts.length, (answer) => answer.fail(error));
     };
     const heldUp = scripts.filter(({ sinceMs }) => call.ports.stoodStillSince(sinceMs));
     if (heldUp.length > 0) {
-      end(heldUp.length, (answer) => answer.fail(new RedisError(ceased)));
+      end(heldUp.length, (answer) => answer.fail(new NotCoordinator()));
       return;
     }
     outcomeOf(
@@ -136,7 +124,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
     for (const key of keys) noteWrite(call, db, key);
     const commands = scripts.map(({ args }) => args);
     return after(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
-      if (reply instanceof ErrorReply) throw new RedisError(reply.text);
+      if (reply instanceof ErrorReply) throw new RelayedError(reply);
       return Array.isArray(reply) ? reply : scripts.map(() => reply);
     });
   }

@@ -2,10 +2,12 @@
  * The counts of commands in INFO: calls and time for each command, errors by their first word, hits
  * and misses of keys, and the current rate. One object per node; CONFIG RESETSTAT clears it.
  */
+
+import { errorPrefix } from '../base/error-codes.ts';
 import { nothing } from '../base/later.ts';
 import type { ErrorReply } from '../protocol/reply.ts';
 import { Durations } from './durations.ts';
-import { errorCodes } from './error-codes.ts';
+import { errorPrefixes } from './error-prefixes.ts';
 
 /** The counts of one command (`get`, `client|list`). */
 export class CommandCounters {
@@ -40,7 +42,7 @@ const errorCodesMax = 128;
 
 /** Alerts depend on these codes, so they are counted separately even beyond `errorCodesMax`. */
 export const alertableErrors: readonly string[] = [
-  ...errorCodes.map(({ code }) => code),
+  ...errorPrefixes.map(({ code }) => code),
   ...['ERR', 'NOAUTH', 'NOPERM', 'WRONGPASS'],
 ];
 
@@ -75,8 +77,7 @@ export class Statistics {
 
   answeredError(reply: ErrorReply): void {
     this.errors += 1;
-    const space = reply.text.indexOf(' ');
-    const word = space < 0 ? reply.text : reply.text.slice(0, space);
+    const word = errorPrefix(reply.text);
     if (word === 'UNCERTAIN') this.onUncertain();
     const known = this.#errorsByCode.has(word) || this.#errorsByCode.size < errorCodesMax;
     const code = known || alertableErrors.includes(word) ? word : 'ERR';

@@ -4,7 +4,6 @@
  * keys; where no node can, `apart` is what runs instead.
  */
 import { assert } from '../base/assert.ts';
-import { RedisError } from '../base/errors.ts';
 import { after, isExpected, isLater, type Later, shaped } from '../base/later.ts';
 import type { PeerRef } from '../coordinator/common/coordinator.ts';
 import { timesAnew } from '../coordinator/succession/succession.ts';
@@ -17,7 +16,7 @@ import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
 import { delegate } from './delegated.ts';
-import { errorReply } from './errors.ts';
+import { errorReply, RelayedError } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
 import { Overwrites } from './overwrites.ts';
 import type { QueuedCommand, Session } from './session.ts';
@@ -205,9 +204,9 @@ export function delegateOne(
 
 /** The reply of the one command in a batch; a failure may be the batch's own. */
 function onlyReply(reply: Reply): Reply {
-  if (reply instanceof ErrorReply) throw new RedisError(reply.text);
+  if (reply instanceof ErrorReply) throw new RelayedError(reply);
   if (!Array.isArray(reply)) return reply;
   const [only = null]: readonly Reply[] = reply;
-  if (only instanceof ErrorReply) throw new RedisError(only.text);
+  if (only instanceof ErrorReply) throw new RelayedError(only);
   return only;
 }

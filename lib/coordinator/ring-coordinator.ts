@@ -2,7 +2,8 @@
  * Any node takes any request (Dynamo 4.4). It coordinates reads itself. All writes of a key meet at
  * one node (`routes.ts`): if that is another one they are sent there, and go no further.
  */
-import { RedisError } from '../base/errors.ts';
+import type { RedisError } from '../base/errors.ts';
+import { hasCode, NotCoordinator } from '../base/errors.ts';
 import { after, type Deferred, isLater, type Later } from '../base/later.ts';
 import type { Record, VersionVector } from '../causal/record.ts';
 import type { Place } from '../records/place.ts';
@@ -35,7 +36,7 @@ import { flushRing } from './ring-flush.ts';
 import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { holdersOfSlots } from './slot-holders.ts';
 import type { Ticket } from './succession/hold-back.ts';
-import { ceased, timesAnew } from './succession/succession.ts';
+import { timesAnew } from './succession/succession.ts';
 import type { Cohort } from './succession/under-way.ts';
 import { BundledForwards } from './writes/bundled-forwards.ts';
 import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
@@ -175,8 +176,7 @@ export class RingCoordinator implements Coordinator {
    */
   #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
     return wait.then(() => {
-      if (this.#parts.succession.stoodStillSince(write.ticket.sinceMs))
-        throw new RedisError(ceased);
+      if (this.#parts.succession.stoodStillSince(write.ticket.sinceMs)) throw new NotCoordinator();
       return this.#try(write);
     });
   }
@@ -339,5 +339,5 @@ export class RingCoordinator implements Coordinator {
 
 /** The node that was to decide the write coordinates no more, and has not begun it. */
 function hasNotBegun(error: unknown): error is RedisError {
-  return error instanceof HandedOver || (error instanceof RedisError && error.message === ceased);
+  return error instanceof HandedOver || hasCode(error, 'not-coordinator');
 }

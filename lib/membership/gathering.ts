@@ -17,6 +17,7 @@
  * Invariant: a node belongs to one ring, the first one that it stored.
  */
 import { emptyBytes } from '../base/bytes.ts';
+import { withoutPrefix } from '../base/error-codes.ts';
 import { RedisError } from '../base/errors.ts';
 import { Deferred, type Later } from '../base/later.ts';
 import type { Member } from '../gossip/member.ts';
@@ -25,6 +26,7 @@ import { firstLayout } from '../ring/claim.ts';
 import type { System } from '../runtime/ports.ts';
 import type { Store } from '../storage/store.ts';
 import {
+  isRefusedWith,
   type PeerAddress,
   PeerError,
   type PeerId,
@@ -233,9 +235,8 @@ export class Gathering implements Phase {
     };
     this.#options.join(peer, request).listen(admitted, (error) => {
       if (!(error instanceof PeerError) || error.code !== 'refused') return;
-      const [code, ...words] = error.message.split(' ');
-      const reason = words.join(' ');
-      if (code === 'ERR') this.done.fail(new IdentityError(reason));
+      const reason = withoutPrefix(error.message);
+      if (isRefusedWith(error, 'generic')) this.done.fail(new IdentityError(reason));
       else this.#complain('the ring does not let this node in yet', reason, peer);
     });
   }

@@ -102,7 +102,7 @@ export class Joining {
         () => emptyBytes,
         (error: unknown) => {
           if (!(error instanceof PeerError)) throw error;
-          if (error.code === 'refused') throw new RedisError(error.message);
+          if (error.code === 'refused') throw error.toRedisError();
           throw new RedisError(`BUSY the member that lets nodes in: ${error.message}`);
         },
       );

@@ -1,4 +1,4 @@
-import { RedisError } from '../base/errors.ts';
+import { isUnavailable, RedisError } from '../base/errors.ts';
 import { Deferred } from '../base/later.ts';
 import type { Member, Verdict } from '../gossip/member.ts';
 import { type Change, nextLayout, type Plan, planOf } from '../ring/changes.ts';
@@ -59,7 +59,7 @@ export class RingChanges {
     const agreed = this.#change(change);
     if (!force) return agreed;
     return agreed.then(undefined, (error: unknown) => {
-      if (!(error instanceof RedisError && error.message.startsWith('CLUSTERDOWN'))) throw error;
+      if (!isUnavailable(error)) throw error;
       const { topology, system } = this.#ports;
       const { layout, members } = this.#proposal([change()]);
       system.log.warning('a member is removed without a majority', { node });

@@ -1,12 +1,11 @@
 /** Commands that run at the node that owns their keys: sent there in a batch, and run here. */
-import { RedisError } from '../base/errors.ts';
+import type { RedisError } from '../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../base/later.ts';
 import { whileAwaited } from '../coordinator/common/deadlines.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
 import { refuseElsewhere } from '../coordinator/common/routes.ts';
 import { Unanswered } from '../coordinator/common/unanswered.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import type { UnderWay } from '../coordinator/succession/under-way.ts';
 import { PeerError, type PeerId } from '../transport/transport.ts';
 import type { RingParts } from './ring-parts.ts';
@@ -34,7 +33,7 @@ export class Delegation {
       .call(peer, peerKinds.delegate, body, this.#awaitedMs())
       .then(undefined, (error: unknown) => {
         if (!(error instanceof PeerError)) throw error;
-        if (error.code === 'refused') return this.#refused(peer, new RedisError(error.message));
+        if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
         throw new Unanswered(error, 'the coordinator of these keys');
       });
     return this.#begun().watchSent(answer);
@@ -44,7 +43,7 @@ export class Delegation {
   #refused(peer: PeerId, refusal: RedisError): Later<Buffer> {
     const { ring, catchUp } = this.#parts;
     const member = ring.numberOf(peer);
-    if (refusal.message !== ceased || member === undefined) throw refusal;
+    if (refusal.code !== 'not-coordinator' || member === undefined) throw refusal;
     const answer = new Deferred<Buffer>();
     const refuse = (): void => answer.fail(refusal);
     outcomeOf(() => catchUp(member), refuse, refuse);

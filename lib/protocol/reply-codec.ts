@@ -21,6 +21,7 @@ import { AssertionFailure } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { brieflyFrom } from '../base/bytes.ts';
+import { decodeErrorCode } from '../base/error-codes.ts';
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
 import { longMin } from '../base/long-turns.ts';
@@ -101,7 +102,10 @@ const reads: readonly Read[] = [
   (reader) => readBytes(reader),
   (reader) => readText(reader),
   (reader) => new SimpleString(readText(reader)),
-  (reader) => new ErrorReply(readText(reader)),
+  (reader) => {
+    const text = readText(reader);
+    return new ErrorReply(text, false, decodeErrorCode(text));
+  },
   (reader) => new Verbatim(readText(reader)),
   readReplies,
   (reader, level) => new SetReply(readReplies(reader, level)),

@@ -11,6 +11,7 @@
  *
  * The classes are told apart by `kind`, which lies in the prototype and costs an object nothing.
  */
+import { defaultErrorCode, type ErrorCode } from '../base/error-codes.ts';
 export type Reply =
   | number
   | bigint
@@ -65,9 +66,11 @@ export class ErrorReply {
   readonly text: string;
   /** A script passes on what one of its commands has answered: INFO has it already. */
   readonly isCounted?: boolean;
-  constructor(text: string, isCounted = false) {
+  readonly code?: ErrorCode;
+  constructor(text: string, isCounted = false, code: ErrorCode = defaultErrorCode(text)) {
     this.text = text;
     this.isCounted = isCounted;
+    this.code = code;
   }
   get kind(): 'error' {
     return 'error';

@@ -468,7 +468,7 @@ function speaksHttp([word]: Request): boolean {
 }
 
 function isUncertain(reply: Reply): boolean {
-  return reply instanceof ErrorReply && reply.text.startsWith('UNCERTAIN ');
+  return reply instanceof ErrorReply && reply.code === 'uncertain';
 }
 
 /** Node does not publish it; CLIENT LIST shows it. */

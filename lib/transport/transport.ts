@@ -10,7 +10,13 @@
  * change a body after handing it over, but may use it for several calls.
  */
 import { CodecError } from '../base/byte-reader.ts';
-import { RedisError, StoreError } from '../base/errors.ts';
+import {
+  decodeErrorCode,
+  type ErrorCode,
+  errorPrefix,
+  withoutPrefix,
+} from '../base/error-codes.ts';
+import { isStoreErrorCode, RedisError, StoreError, type StoreErrorCode } from '../base/errors.ts';
 import type { Deferred, Later } from '../base/later.ts';
 
 export type PeerId = string;
@@ -40,10 +46,29 @@ export class PeerError extends Error {
     this.code = code;
   }
 
+  /** The error that the peer's handler threw, or undefined if no reply arrived. */
+  get remoteError(): RedisError | StoreError | undefined {
+    if (this.code !== 'refused') return undefined;
+    const detail = withoutPrefix(this.message);
+    return errorPrefix(this.message) === 'STORE' && isStoreErrorCode(detail)
+      ? new StoreError(detail)
+      : this.toRedisError();
+  }
+
+  /** Converts a refusal so that it can be passed on unchanged. */
+  toRedisError(): RedisError {
+    return new RedisError(this.message, decodeErrorCode(this.message));
+  }
+
   /** False if the peer has certainly not seen the request. */
   get wasSent(): boolean {
     return this.code !== 'unreachable' && this.code !== 'overloaded';
   }
+}
+
+/** True if a peer refused a request with this code. */
+export function isRefusedWith(error: unknown, code: ErrorCode | StoreErrorCode): boolean {
+  return error instanceof PeerError && error.remoteError?.code === code;
 }
 
 /** What the caller is told of a handler's error; undefined: it is a bug of this program. */

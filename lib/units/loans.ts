@@ -8,12 +8,11 @@
  * or was paused holds up no other unit, and decides nothing. One that is still at work renews it:
  * thousands of keys take their time to be read, and thousands of commands to be run.
  */
-import { RedisError } from '../base/errors.ts';
+import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, Deferred, type Later, nothing } from '../base/later.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
 import type { AskingParts, OperationSettings, Parts } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import type { Timer } from '../runtime/ports.ts';
 import { PeerError, type PeerId } from '../transport/transport.ts';
@@ -136,7 +135,7 @@ export class Borrower {
     return after(settled(places), () => {
       if (succession.isLending) return new OwnLoan(ring.self, letGo);
       letGo();
-      throw new RedisError(ceased);
+      throw new NotCoordinator();
     });
   }
 
@@ -163,7 +162,7 @@ export class Borrower {
         if (owner === ring.self) {
           if (succession.isLending) ends.push(await holdHere(this.#ports, wanted));
           // It may have handed over while it waited for them.
-          if (!succession.isLending) throw new RedisError(ceased);
+          if (!succession.isLending) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
           endsAtMs.set(owner, await this.#borrow(owner, id, wanted));

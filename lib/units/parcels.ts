@@ -14,7 +14,7 @@
  * not, because it was down, stood still or cut off, waits once more: it may not have heard yet.
  */
 import { emptyBytes } from '../base/bytes.ts';
-import { RedisError, wrongType } from '../base/errors.ts';
+import { hasCode, RedisError } from '../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../base/later.ts';
 import type { Stamp } from '../causal/record.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
@@ -307,7 +307,7 @@ export class Parcels {
         done();
       },
       // A key that holds something else by now has no place for them.
-      (error) => (error instanceof RedisError && error.message === wrongType ? done() : failed()),
+      (error) => (hasCode(error, 'wrong-type') ? done() : failed()),
     );
   }
 }

@@ -2,7 +2,7 @@
  * What a unit of work over a ring decides on: what a quorum holds of its keys, together with what
  * this node holds by the time of the decision.
  */
-import { RedisError, StoreError } from '../base/errors.ts';
+import { NotCoordinator, StoreError } from '../base/errors.ts';
 import { after, allOf, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import { merge, type Record } from '../causal/record.ts';
@@ -13,7 +13,6 @@ import { readToDecide } from '../coordinator/reads/deciding-reads.ts';
 import type { DigestReads } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import { mend } from '../coordinator/writes/record-trade.ts';
 import type { Place } from '../records/place.ts';
 import type { OpenDraft } from '../replica/draft.ts';
@@ -171,7 +170,7 @@ export class QuorumDrafts {
       await this.#parts.replica.absorb(place, record);
     } catch (error) {
       // This node cannot keep what others hold, so another owner has to decide.
-      throw error instanceof StoreError ? new RedisError(ceased) : error;
+      throw error instanceof StoreError ? new NotCoordinator() : error;
     }
   }
 

@@ -1,16 +1,10 @@
-/**
- * One unit of work over a ring, from its arrival until its client is answered: its time, and the
- * ground on which it runs whenever it has its turn (ring-units.ts). Thousands may be under way, so
- * it is one object with methods and holds no closures.
- */
-import { RedisError } from '../base/errors.ts';
+import { hasCode, NotCoordinator } from '../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../base/later.ts';
 import type { Stamp, VersionVector } from '../causal/record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { Parts } from '../coordinator/common/parts.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import { newestOfRing } from '../coordinator/ring-flush.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import type { Locator, Place } from '../records/place.ts';
 import type { Draft, OpenDraft } from '../replica/draft.ts';
 import type { Owners } from './emptied-keys.ts';
@@ -62,7 +56,7 @@ export interface Waiting extends Turn {
  * This node has stood still since the unit came: another one may have run it by now, and later
  * writes may have come.
  */
-const heldUp = new RedisError(ceased);
+const heldUp = new NotCoordinator();
 
 export class RingUnit<T> implements Life, Timed, UnitGround {
   readonly answer = new Deferred<T>();
@@ -148,7 +142,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
       return;
     }
     this.deadline.cancel();
-    const isRefused = error instanceof RedisError && error.message === ceased;
+    const isRefused = hasCode(error, 'not-coordinator');
     const isForOthers = isRefused && error !== heldUp;
     if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.fail(error);
     else answer.follow(this.#elsewhere);

@@ -3,11 +3,10 @@
  * borrows the keys from their first owners, reads a quorum, decides in one turn, and gives them
  * back.
  */
-import { RedisError } from '../base/errors.ts';
+import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { Deferred, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import { lookUpOfAll } from '../replica/look-up.ts';
 import { pause } from '../runtime/ports.ts';
@@ -164,7 +163,7 @@ export class RingUnits implements Units {
    */
   #ownsKeysOf(waiting: Waiting): boolean {
     if (this.#owns(waiting.places)) return true;
-    waiting.fail(new RedisError(this.#owns(waiting.known) ? apart : ceased));
+    waiting.fail(this.#owns(waiting.known) ? new RedisError(apart) : new NotCoordinator());
     return false;
   }
 

@@ -1,6 +1,6 @@
 /** What this node does for units of work that run at other members: it lends keys, and stores. */
 import { copied, emptyBytes, own } from '../base/bytes.ts';
-import { RedisError } from '../base/errors.ts';
+import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../base/later.ts';
 import { longBytesMin } from '../base/long-turns.ts';
 import { decodeRecord } from '../causal/record-codec.ts';
@@ -8,7 +8,6 @@ import { refuseStale } from '../coordinator/common/heads.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
 import type { ReplicateRequest } from '../coordinator/common/replicate-messages.ts';
 import type { Service } from '../coordinator/peer-service.ts';
-import { ceased } from '../coordinator/succession/succession.ts';
 import type { Place } from '../records/place.ts';
 import type { Pending } from '../replica/rows/overlay.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -65,7 +64,7 @@ export class UnitService {
     });
     transport.handle(unitKinds.renew, ({ from, body }) => {
       // The next owner is about to lend them, and does not know of this loan.
-      if (!this.#parts.succession.isLending) throw new RedisError(ceased);
+      if (!this.#parts.succession.isLending) throw new NotCoordinator();
       this.#lender.renew(from, decodeLoan(body));
       return emptyBytes;
     });
@@ -79,7 +78,7 @@ export class UnitService {
 
   #refuseUnlessLending(): void {
     const { ring, succession } = this.#parts;
-    if (!succession.isLending || !ring.allCan('units')) throw new RedisError(ceased);
+    if (!succession.isLending || !ring.allCan('units')) throw new NotCoordinator();
   }
 
   /** One that takes over waits for no loan that began since, and soon lends its keys itself. */
@@ -88,7 +87,7 @@ export class UnitService {
     const borrower = ring.numberOf(from);
     // Where no owner coordinates, as with all disks full, there is none, and each may read.
     const decides = ({ slot }: Place): boolean => ring.coordinatorOf(slot) === borrower;
-    if (borrower !== undefined && places.some(decides)) throw new RedisError(ceased);
+    if (borrower !== undefined && places.some(decides)) throw new NotCoordinator();
   }
 
   /** The borrower reads here what has been decided, and is shown only what is committed. */

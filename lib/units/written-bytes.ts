@@ -2,12 +2,13 @@
  * The memory of what a unit of work has written. It keeps every version of a value until it ends,
  * to be able to take changes back, and a few short commands can make gigabytes of them.
  */
+
+import { wireText } from '../base/error-codes.ts';
 import { RedisError } from '../base/errors.ts';
 import type { Record } from '../causal/record.ts';
 
 const bytesMax = 1024 ** 3;
-const tooLarge =
-  'ERR the transaction or script would write more than 1 GB, and has changed nothing';
+const tooLarge = `ERR the transaction or script would write more than 1 GB, and ${wireText.rolledBack}`;
 
 /** It is not worth asking whether a shorter value shares its memory. */
 const sharedBytesMin = 256;
@@ -26,7 +27,7 @@ export class WrittenBytes {
 
   /** Throws from the change on that was too much, also if that was taken back. */
   check(): void {
-    if (this.#bytes > bytesMax) throw new RedisError(tooLarge);
+    if (this.#bytes > bytesMax) throw new RedisError(tooLarge, 'aborted');
   }
 }
 

@@ -1,6 +1,7 @@
 /** EXEC and MSETNX over a ring: where they run, and what travels. */
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { wireText } from '../../lib/base/error-codes.ts';
 import { RedisError } from '../../lib/base/errors.ts';
 import type { Session } from '../../lib/commands/session.ts';
 import { sha1 } from '../../lib/lua/sha1.ts';
@@ -37,6 +38,26 @@ class Pair {
     return this.home.run(this.session, line);
   }
 }
+
+describe('errors of forwarded commands', () => {
+  const texts = [
+    'ERR upstream said CLUSTERDOWN today',
+    'CLUSTERDOWN upstream',
+    wireText.notCoordinator,
+  ];
+  for (const text of texts) {
+    it(`relays the script error "${text}" verbatim, without a retry`, async () => {
+      const { home, session, bodies } = new Pair('p');
+      const request = ['EVAL', 'return redis.error_reply(ARGV[1])', '1', 'p', text];
+      const reply = await home.dispatcher.execute(
+        session,
+        request.map((word) => Buffer.from(word)),
+      );
+      expect(reply).to.include({ text });
+      expect(bodies).to.have.length(1);
+    });
+  }
+});
 
 describe('EXEC over a ring', () => {
   it('runs at the coordinator of all its keys, and answers what that answered', async () => {

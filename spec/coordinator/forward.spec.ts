@@ -1,11 +1,11 @@
 /** Where a write goes that another node has to decide. */
 import { expect } from 'chai';
-import { RedisError } from '../../lib/base/errors.ts';
+import { wireText } from '../../lib/base/error-codes.ts';
+import { NotCoordinator } from '../../lib/base/errors.ts';
 import { Deferred } from '../../lib/base/later.ts';
 import { Gates } from '../../lib/coordinator/common/gates.ts';
 import { DigestReads } from '../../lib/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../lib/coordinator/ring-coordinator.ts';
-import { ceased } from '../../lib/coordinator/succession/succession.ts';
 import { BundledForwards } from '../../lib/coordinator/writes/bundled-forwards.ts';
 import { forward, HandedOver } from '../../lib/coordinator/writes/forward.ts';
 import { encodeForward } from '../../lib/coordinator/writes/forward-messages.ts';
@@ -99,7 +99,9 @@ describe('a forwarded write', () => {
     const call: Transport['call'] = () => {
       const answer = new Deferred<Buffer>();
       sent += 1;
-      answer.fail(sent === 1 ? new PeerError('lost') : new PeerError('refused', ceased));
+      answer.fail(
+        sent === 1 ? new PeerError('lost') : new PeerError('refused', wireText.notCoordinator),
+      );
       return answer;
     };
     // This node stands still as well, and does not coordinate before the time is over.
@@ -139,7 +141,7 @@ describe('a forwarded write', () => {
         },
         hasCeasedSince: () => stateOf(isLater).hasCeased,
         run: (operation) => {
-          if (!stateOf(isLater).isServing) throw new RedisError(ceased);
+          if (!stateOf(isLater).isServing) throw new NotCoordinator();
           return operation();
         },
       };
@@ -156,7 +158,7 @@ describe('a forwarded write', () => {
       isLater = true;
       transaction.settle();
       const [outcome] = await world.time.run(Promise.allSettled([answer, held]));
-      expect(outcome).to.have.nested.property('reason.message', ceased);
+      expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
       await world.end();
     });
   }

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
+import { wireText } from '../../lib/base/error-codes.ts';
 import { Deferred } from '../../lib/base/later.ts';
 import { HoldBack, type Ticket } from '../../lib/coordinator/succession/hold-back.ts';
-import { ceased } from '../../lib/coordinator/succession/succession.ts';
 import { VirtualTime } from '../sim/virtual-time.ts';
 
 const timeoutMs = 5000;
@@ -93,7 +93,7 @@ describe('the hold-back queue', () => {
     await time.advance(timeoutMs - 100);
     expect(left).to.deep.equal([]);
     await time.advance(200);
-    expect(left).to.deep.equal([ceased]);
+    expect(left).to.deep.equal([wireText.notCoordinator]);
     ring.isFilledSoon = false;
     expect(holdBack.admits(holdBack.ticket([7]))).to.equal(true);
   });

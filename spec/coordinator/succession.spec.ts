@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
+import { wireText } from '../../lib/base/error-codes.ts';
 import { Deferred, outcomeOf } from '../../lib/base/later.ts';
-import { ceased, Succession } from '../../lib/coordinator/succession/succession.ts';
+import { Succession } from '../../lib/coordinator/succession/succession.ts';
 import { Terms } from '../../lib/coordinator/succession/terms.ts';
 import { UnderWay } from '../../lib/coordinator/succession/under-way.ts';
 import {
@@ -155,7 +156,7 @@ describe('a node that stood still', () => {
     begun.end();
     expect(await time.run(Promise.allSettled([kept]))).to.have.nested.property(
       '[0].reason.message',
-      ceased,
+      wireText.notCoordinator,
     );
     await time.advance(1000);
     expect(a.succession.isActing).to.equal(false);

@@ -1,7 +1,7 @@
 /** The parts of docs/ that are printed from tables; `npm run readme` puts them in place. */
 import type { Command, CommandGroup } from '../../lib/commands/command.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { errorCodes } from '../../lib/commands/error-codes.ts';
+import { errorPrefixes } from '../../lib/commands/error-prefixes.ts';
 import { directives } from '../../lib/config/directives.ts';
 import { unkeptDirectives } from '../../lib/config/redis-directives.ts';
 import {
@@ -61,7 +61,7 @@ function dynamoSection(): string {
 }
 
 function errorSection(): string {
-  const rows = errorCodes.map(({ code, text, meaning, libraries }) => {
+  const rows = errorPrefixes.map(({ code, text, meaning, libraries }) => {
     const words = libraries === undefined ? meaning : `${meaning} ${libraries}`;
     return `| \`-${code} ${text}\` | ${words} |`;
   });

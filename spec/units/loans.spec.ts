@@ -1,8 +1,8 @@
 import { expect } from 'chai';
+import { wireText } from '../../lib/base/error-codes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import { Deferred, type Later } from '../../lib/base/later.ts';
 import { Gates } from '../../lib/coordinator/common/gates.ts';
-import { ceased } from '../../lib/coordinator/succession/succession.ts';
 import { UnderWay } from '../../lib/coordinator/succession/under-way.ts';
 import { Locator } from '../../lib/records/place.ts';
 import type { Handler } from '../../lib/transport/transport.ts';
@@ -127,7 +127,7 @@ describe('keys that were lent', () => {
     await ask(unitKinds.lend, encodeLend(1, [place]));
     expect(ask(unitKinds.renew, encodeLoan(1))).to.have.length(0);
     succession.isLending = false;
-    expect(() => ask(unitKinds.renew, encodeLoan(1))).to.throw(ceased);
+    expect(() => ask(unitKinds.renew, encodeLoan(1))).to.throw(wireText.notCoordinator);
   });
 
   it('are not lent if their owner has handed over while it waited for them', async () => {
@@ -139,7 +139,7 @@ describe('keys that were lent', () => {
     succession.isLending = false;
     isOver.settle();
     const [outcome] = await Promise.allSettled([asked]);
-    expect(outcome).to.have.nested.property('reason.message', ceased);
+    expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
   });
 
   it('are free when they are given back, though their owner could not store the unit', async () => {

@@ -82,7 +82,6 @@ export async function answerOf(batch: Later<Later<Reply>[] | undefined>): Promis
 /** A write whose outcome is unknown makes that of the whole batch unknown. */
 function uncertainAmong(answers: readonly Reply[]): ErrorReply | undefined {
   return answers.find(
-    (reply): reply is ErrorReply =>
-      reply instanceof ErrorReply && reply.text.startsWith('UNCERTAIN '),
+    (reply): reply is ErrorReply => reply instanceof ErrorReply && reply.code === 'uncertain',
   );
 }

@@ -5,6 +5,8 @@
  *
  * A command that answers at once costs no promise here: its reply is passed on as it is.
  */
+
+import { NotCoordinator } from '../../base/errors.ts';
 import { after, isLater, type Later } from '../../base/later.ts';
 import type { Coordinator } from '../../coordinator/common/coordinator.ts';
 import {
@@ -21,12 +23,13 @@ import { Coverage } from '../cluster/coverage.ts';
 import type { Call, Command } from '../command.ts';
 import { type CommandEntry, CommandIndex } from '../command-index.ts';
 import { leaveTransaction } from '../connection/transactions.ts';
-import { hasCeased, runDelegated, sessionOfPeer } from '../delegated.ts';
+import { runDelegated, sessionOfPeer } from '../delegated.ts';
 import { noteDenial } from '../denials.ts';
 import { Diagnostics } from '../diagnostics.ts';
 import { type Dispatch, largeRequestArguments, type Overlap } from '../dispatch.ts';
 import { editBytesMax } from '../edit-lines.ts';
 import {
+  errorReply,
   noAuth,
   notInMulti,
   notWhileSubscribed,
@@ -264,7 +267,7 @@ export class Dispatcher implements Dispatch {
     const uncovered = this.#coverage.refusalOf(session, entry, args);
     if (uncovered !== undefined) return uncovered;
     if (sinceMs !== undefined && entry.mayWrite && this.#ports.stoodStillSince(sinceMs)) {
-      return hasCeased;
+      return errorReply(new NotCoordinator()).text;
     }
     const refusal = this.#ports.refusal();
     if (refusal === undefined) return this.#diskRefusal(session, entry, args);

@@ -5,6 +5,8 @@
  * commands need no common owner in a ring, clients see no intermediate values, and a load that
  * failed can be repeated without applying an INCR twice.
  */
+
+import { errorPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../protocol/reply.ts';
@@ -13,7 +15,7 @@ import { argument, clampedInteger } from '../arguments.ts';
 import type { Call } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';
 import type { Dispatch } from '../dispatch.ts';
-import { errorCodes } from '../error-codes.ts';
+import { errorPrefixes } from '../error-prefixes.ts';
 import { Session } from '../session.ts';
 import { quoted } from '../shown-requests.ts';
 import { addNewerCommands } from './replay-commands.ts';
@@ -182,10 +184,10 @@ class Replay {
   #tolerates(origin: SourcePart | undefined, { text }: ErrorReply): boolean {
     if (origin === undefined || !('args' in origin)) return false;
     const entry = this.#dispatch.find(origin.args);
-    const [code] = text.split(' ', 1);
+    const code = errorPrefix(text);
     if (entry?.isScript !== true)
       return code === 'WRONGTYPE' && entry?.keysOf(origin.args).length === 1;
-    if (code === 'NOSCRIPT' || errorCodes.some((known) => known.code === code)) return false;
+    if (code === 'NOSCRIPT' || errorPrefixes.some((known) => known.code === code)) return false;
     if (this.ignored.size < scriptErrorsMax)
       this.ignored.add(`the rest of a failed script: ${text}`);
     return true;

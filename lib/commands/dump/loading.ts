@@ -4,7 +4,6 @@ import { ErrorReply, type Reply } from '../../protocol/reply.ts';
 import type { UnsupportedKey } from '../../rdb/dump-file.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
-import { corruptHere } from '../errors.ts';
 import type { Ports } from '../ports.ts';
 import { quoted } from '../shown-requests.ts';
 import { beside, unseen } from '../unseen.ts';
@@ -18,7 +17,6 @@ const shownKeyBytesMax = 1024;
 /** Keys that are stored at the same time. Their bytes may be as many elements, each a record. */
 const roundKeys = 100;
 const roundBytes = 64 * 1024;
-const isThere = /^BUSYKEY|^ERR Library .* already exists$/;
 
 interface LoadOptions {
   readonly choice: SourceChoice;
@@ -180,7 +178,7 @@ class Loader {
   /** A key with corrupt rows cannot be read, and so not be replaced; but it can be deleted. */
   async #restore(db: number, request: Request): Promise<Reply | undefined> {
     const reply = await this.#run(db, 'restore', request);
-    const isCorrupt = reply instanceof ErrorReply && reply.text === corruptHere;
+    const isCorrupt = reply instanceof ErrorReply && reply.code === 'corrupt';
     if (!isCorrupt || !this.#replaces) return reply;
     await this.#run(db, 'del', ['DEL', ...request.slice(1, 2)]);
     return this.#run(db, 'restore', request);
@@ -196,7 +194,7 @@ class Loader {
 
   /** What is there already stays; that is no failure. */
   #check(reply: Reply | undefined): void {
-    if (!(reply instanceof ErrorReply) || isThere.test(reply.text)) return;
+    if (!(reply instanceof ErrorReply) || reply.code === 'already-exists') return;
     throw this.#interrupted(reply.text);
   }
 

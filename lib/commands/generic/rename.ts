@@ -5,7 +5,7 @@
  * not at all; a write to the source in between survives.
  */
 import { own } from '../../base/bytes.ts';
-import { RedisError, StoreError } from '../../base/errors.ts';
+import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import type { VersionVector } from '../../causal/record.ts';
 import { visible } from '../../causal/visible.ts';
@@ -16,7 +16,7 @@ import { elementsIn, update } from '../access.ts';
 import { argument, databaseIndex, firstKey, firstTwoKeys, Options } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
 import { countLook } from '../elements.ts';
-import { notInCluster } from '../errors.ts';
+import { errorReply, notInCluster } from '../errors.ts';
 import { notify } from '../key-notes.ts';
 import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { type KeyEvent, keyEvents } from '../notifier.ts';
@@ -103,9 +103,9 @@ function removeSource(call: Call, { from, shown, seen }: Source, event: KeyEvent
 /** A refusal is none any more: the target is there */
 function withTargetWritten(error: unknown): unknown {
   const isRefusal = error instanceof RedisError || error instanceof StoreError;
-  if (!isRefusal || error.message.startsWith('UNCERTAIN')) return error;
+  if (!isRefusal || hasCode(error, 'uncertain')) return error;
   return new RedisError(
-    `UNCERTAIN the target was written, the source could not be deleted: ${error.message}`,
+    `UNCERTAIN the target was written, the source could not be deleted: ${errorReply(error).text}`,
   );
 }
 

@@ -40,7 +40,7 @@ async function add(call: Call, known: KnownLibrary, replaces: boolean): Promise<
   const stored = others.get(name);
   if (stored !== undefined && !replaces) {
     if (isTold(call, stored, known.source)) return Buffer.from(name, 'latin1');
-    throw new RedisError(`ERR Library '${name}' already exists`);
+    throw new RedisError(`ERR Library '${name}' already exists`, 'already-exists');
   }
   others.delete(name);
   refuseTakenNames(known, others.values());

@@ -39,7 +39,8 @@ export function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<R
   for (const source of sourcesIn(own(argument(args, 2)))) {
     const known = libraryFrom(call, own(source));
     const { name } = known.library;
-    if (brought.has(name)) throw new RedisError(`ERR Library '${name}' already exists`);
+    if (brought.has(name))
+      throw new RedisError(`ERR Library '${name}' already exists`, 'already-exists');
     refuseTakenNames(known, brought.values());
     brought.set(name, known);
   }
@@ -58,7 +59,7 @@ async function restore(
   for (const [name, { source }] of brought) {
     const stored = others.get(name);
     if (stored !== undefined && policy === 'append' && !isTold(call, stored, source)) {
-      throw new RedisError(`ERR Library ${name} already exists`);
+      throw new RedisError(`ERR Library ${name} already exists`, 'already-exists');
     }
     others.delete(name);
   }

@@ -5,6 +5,7 @@
  * nothing.
  */
 import { isBytes } from '../../base/bytes.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../lua/host.ts';
 import { MemoryWatch } from '../../lua/memory-watch.ts';
@@ -171,7 +172,7 @@ class Run implements ScriptRun {
     if (!unit.isVoid) this.#soundMs = tookMs;
     // A void run only learns which keys it needs, and must not take the whole time as well.
     else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
-    if (this.#watch().isTooMuchNow()) throw new RedisError(tooMuchMemory);
+    if (this.#watch().isTooMuchNow()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(thresholdMs(ports));
   }
 
@@ -223,7 +224,7 @@ class Run implements ScriptRun {
     this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notHere;
     unit?.goesOn();
-    if (this.#watch().isTooMuch()) throw new RedisError(tooMuchMemory);
+    if (this.#watch().isTooMuch()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(timeLimitMs(ports));
   }
 
@@ -235,12 +236,13 @@ class Run implements ScriptRun {
   #endAfter(limitMs: number, sinceMs: number = this.#startedAtMs): void {
     if (this.#call.ports.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
-      `ERR the script ran for more than ${limitMs} ms: it was ended, and has changed nothing`,
+      `ERR the script ran for more than ${limitMs} ms: it was ended, and ${wireText.rolledBack}`,
+      'aborted',
     );
   }
 
   exhausted(text: string): never {
-    throw new RedisError(text);
+    throw new RedisError(text, 'aborted');
   }
 
   log(level: number, message: string): void {
@@ -255,8 +257,7 @@ class Run implements ScriptRun {
 
 const seedsMax = 2 ** 31;
 
-const tooMuchMemory =
-  'ERR the script took more than 1 GB of memory: it was ended, and has changed nothing';
+const tooMuchMemory = `ERR the script took more than 1 GB of memory: it was ended, and ${wireText.rolledBack}`;
 
 /** What a run may log. The lines wait for its end, and are written while nothing else runs. */
 const logBytesMax = 4 * 1024 * 1024;

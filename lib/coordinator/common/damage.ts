@@ -5,7 +5,7 @@
  * has missed a write must not take the answer of such a node for that of a quorum.
  */
 import type { Store } from '../../storage/store.ts';
-import { PeerError } from '../../transport/transport.ts';
+import { isRefusedWith } from '../../transport/transport.ts';
 
 export class Damage {
   readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
@@ -50,5 +50,5 @@ export function accessOfLate({ n }: { readonly n: number }): 'change' | 'overwri
 
 /** Whether a member has refused because its row is corrupt. */
 export function isCorruptThere(error: unknown): boolean {
-  return error instanceof PeerError && error.message === 'STORE corrupt';
+  return isRefusedWith(error, 'corrupt');
 }

@@ -11,7 +11,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { type Place, readPlace } from '../../records/place.ts';
-import { PeerError } from '../../transport/transport.ts';
+import { isRefusedWith } from '../../transport/transport.ts';
 import type { Parts } from './parts.ts';
 
 /** Without the storage key. */
@@ -61,15 +61,13 @@ function headOf({ replica }: Pick<Parts, 'replica'>, place: Place, layout: numbe
   return { place, layout, flushStamp: replica.flushed.of(place.db) };
 }
 
-const stale = 'STALE';
-
 /** Refuses a message with a layout older than `version`. */
 export function refuseStale({ layout }: Head, version: number): void {
   if (layout >= version) return;
-  throw new RedisError(`${stale} this node goes by layout ${version}, the request by ${layout}`);
+  throw new RedisError(`STALE this node goes by layout ${version}, the request by ${layout}`);
 }
 
 /** Whether a peer has refused a request because the peer uses a newer layout. */
 export function isStale(error: unknown): boolean {
-  return error instanceof PeerError && error.message.startsWith(stale);
+  return isRefusedWith(error, 'stale-layout');
 }

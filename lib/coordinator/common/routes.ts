@@ -1,16 +1,8 @@
-/**
- * The members that may coordinate a write of a key, the best first. All nodes name the same first
- * one, so all writes of a key are decided at one node, in one order, while it acts.
- *
- * They go by the oldest active layout, which all members retire at nearly the same moment. A silent
- * owner is still asked until it is down: nodes that disagree about a moment's silence must not send
- * two writes to two owners.
- */
-import { RedisError } from '../../base/errors.ts';
+import { NotCoordinator } from '../../base/errors.ts';
 import type { Place } from '../../records/place.ts';
 import type { Request } from '../../transport/transport.ts';
 import type { RingView } from '../succession/ring-view.ts';
-import { ceased, type Succession } from '../succession/succession.ts';
+import type { Succession } from '../succession/succession.ts';
 import type { Parts } from './parts.ts';
 
 /** Whether this node coordinates writes of the key. */
@@ -54,5 +46,5 @@ export function refuseElsewhere(
   { from, heldMs }: Pick<Request, 'from' | 'heldMs'>,
 ): void {
   const waits = succession.isServingSoon || ring.can(ring.numberOf(from) ?? ring.self, 'take-over');
-  if (succession.isElsewhere(heldMs) || !waits) throw new RedisError(ceased);
+  if (succession.isElsewhere(heldMs) || !waits) throw new NotCoordinator();
 }

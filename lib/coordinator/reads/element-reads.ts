@@ -5,7 +5,7 @@
  * here. Before all of a large collection is sent, the hashes of its slot are compared.
  */
 import { copied } from '../../base/bytes.ts';
-import { RedisError, StoreError } from '../../base/errors.ts';
+import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
@@ -20,7 +20,6 @@ import { timeoutFor } from '../common/deadlines.ts';
 import type { Parts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
-import { ceased } from '../succession/succession.ts';
 import {
   decodeElementsPage,
   type ElementsPage,
@@ -113,7 +112,7 @@ export class ElementReads {
         },
         (error) => {
           // This node cannot keep what others hold, so another owner has to decide.
-          if (error instanceof StoreError) done.fail(new RedisError(ceased));
+          if (error instanceof StoreError) done.fail(new NotCoordinator());
           else close(false);
         },
       );

@@ -1,18 +1,6 @@
-/**
- * The hold-back queue of the requests that this node sends to the coordinators of their keys. One
- * that hands over refuses what it has not begun, and that is sent again, maybe several times. No
- * later request may get there first: the commands of one connection would change their order.
- *
- *   all unanswered requests of a slot were sent by one layout, while it had one coordinator
- *
- * So a request waits here if it was refused, if either has changed or there is no coordinator, or
- * if an earlier one waits. Once all of the slot are answered, they go in the order in which they
- * came.
- */
-import { RedisError } from '../../base/errors.ts';
+import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, isLater, type Later, tell } from '../../base/later.ts';
 import type { System } from '../../runtime/ports.ts';
-import { ceased } from './succession.ts';
 
 const lookMs = 10;
 
@@ -139,7 +127,7 @@ export class HoldBack {
     }
     if (this.#waiting.length > 0) this.#lookSoon();
     for (const { ticket, turn } of leaving) {
-      if (ticket.sinceMs < lateMs) turn.fail(new RedisError(ceased));
+      if (ticket.sinceMs < lateMs) turn.fail(new NotCoordinator());
       else turn.settle();
     }
   }

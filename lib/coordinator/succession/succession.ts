@@ -25,7 +25,7 @@
  * may disagree on that for a moment.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { RedisError } from '../../base/errors.ts';
+import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
 import type { Stamp } from '../../causal/record.ts';
 import { atMost, pause, type Timer } from '../../runtime/ports.ts';
@@ -37,9 +37,6 @@ import { encodeWay, tellAll, termIn } from './succession-messages.ts';
 import { strayMs, TakeOver, type TakeOverPorts } from './take-over.ts';
 import { coordinatesIn, firstTerm, type Term } from './terms.ts';
 import type { UnderWay } from './under-way.ts';
-
-/** What a write is told that has come to a node before that handed over. */
-export const ceased = 'CLUSTERDOWN this node does not coordinate at the moment';
 
 /**
  * How often what has not begun may go to the node that coordinates by then. Where all nodes lack
@@ -310,7 +307,7 @@ export class Succession {
     const turn = this.#turn;
     if (turn === undefined || this.#ports.mayServe()) return;
     this.#turn = new Deferred();
-    turn.fail(new RedisError(ceased));
+    turn.fail(new NotCoordinator());
   }
 
   async #beginAgain(stoodStill: boolean): Promise<void> {
@@ -377,7 +374,7 @@ export class Succession {
     // A member has heard of it before it gets what is refused now, or what this node sends it
     // instead: else it would send that here again, and later writes to the next owner before them.
     await atMost(this.#ports.system.timers, strayMs, told);
-    turn.fail(new RedisError(ceased));
+    turn.fail(new NotCoordinator());
     this.isWaking = false;
     this.#endChange(change);
     await told;

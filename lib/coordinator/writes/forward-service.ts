@@ -1,5 +1,5 @@
 /** Coordinates the writes that other nodes forward (`forward.ts`). */
-import { RedisError } from '../../base/errors.ts';
+import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import type { Request } from '../../transport/transport.ts';
 import { ownRequest, ownUpdate } from '../common/borrowed.ts';
@@ -10,7 +10,6 @@ import { refuseStale } from '../common/heads.ts';
 import type { Parts } from '../common/parts.ts';
 import { refuseElsewhere } from '../common/routes.ts';
 import { readsNothing } from '../common/update-core.ts';
-import { ceased } from '../succession/succession.ts';
 import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forward-messages.ts';
 import type { WriteCoordinator } from './write-coordinator.ts';
 
@@ -71,7 +70,7 @@ export class ForwardService {
     const { system, succession } = this.#parts;
     const cameAtMs = system.clock.monotonicMs();
     const execute = whileAwaited(system, options.timeoutMs, () => {
-      if (succession.hasCeasedSince(cameAtMs)) throw new RedisError(ceased);
+      if (succession.hasCeasedSince(cameAtMs)) throw new NotCoordinator();
       return this.#coordinate(request);
     });
     return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));

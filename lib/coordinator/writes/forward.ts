@@ -6,17 +6,16 @@
  *
  * The receiver executes or refuses it, and never passes it on.
  */
-import { RedisError, StoreError } from '../../base/errors.ts';
+import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import { pushed } from '../../base/lists.ts';
 import type { Place } from '../../records/place.ts';
-import { PeerError } from '../../transport/transport.ts';
+import { isRefusedWith, PeerError } from '../../transport/transport.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
 import { isStale, routeHead } from '../common/heads.ts';
 import type { AskingParts, Parts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
-import { ceased } from '../succession/succession.ts';
 import type { Cohort } from '../succession/under-way.ts';
 import { type BundledForwards, forwardBytesMax } from './bundled-forwards.ts';
 import { encodeForward, type Forwarded, restamped } from './forward-messages.ts';
@@ -109,8 +108,8 @@ class Forwarding<T> {
   }
 
   #handedOver(): void {
-    const { message } = moreUncertain(this.#failure, new RedisError(ceased));
-    this.answer.fail(new HandedOver(message));
+    const { message, code } = moreUncertain(this.#failure, new NotCoordinator());
+    this.answer.fail(new HandedOver(message, code));
   }
 
   /** The member takes over, and would keep this until it was over. */
@@ -175,7 +174,7 @@ class Forwarding<T> {
       this.#parts.hedge.add({ waited: () => this.tryNext() });
       return;
     }
-    if (this.#plan.mayBeginAnew && this.#open === 0 && hasCeased(error)) {
+    if (this.#plan.mayBeginAnew && this.#open === 0 && isRefusedWith(error, 'not-coordinator')) {
       this.#handedOver();
       return;
     }
@@ -203,20 +202,19 @@ class Forwarding<T> {
 
   #fail(failure: RedisError): void {
     const { counts } = this.#parts;
-    if (failure.message.startsWith('UNCERTAIN')) counts.writesUncertain += 1;
+    if (failure.code === 'uncertain') counts.writesUncertain += 1;
     else counts.writeFailures += 1;
     this.answer.fail(failure);
   }
 
   #judge(member: number, error: unknown): { error: RedisError; goesOn: boolean } {
     const name = this.#parts.ring.nameOf(member);
-    if (error instanceof RedisError) return { error, goesOn: isRefusal(error) };
-    const isHere = error instanceof StoreError;
-    if (!isHere && !(error instanceof PeerError)) throw error;
-    if (isHere || error.code === 'refused') {
-      const refused = refusalOf(isHere ? `STORE ${error.code}` : error.message, name);
+    const cause = error instanceof PeerError ? error.remoteError : error;
+    if (cause instanceof RedisError || cause instanceof StoreError) {
+      const refused = cause instanceof StoreError ? storageFailure(cause, name) : cause;
       return { error: refused, goesOn: isRefusal(refused) };
     }
+    if (!(error instanceof PeerError)) throw error;
     if (!error.wasSent) return { error: this.#noCoordinator(), goesOn: true };
     return { error: this.#unanswered(member), goesOn: this.#plan.repeatable };
   }
@@ -261,30 +259,24 @@ function valueBytesOf(what: Forwarded): number {
   return 'bytes' in what.update ? what.update.bytes.length : 0;
 }
 
-/** What a storage or a queue says of itself, as an answer to a client. */
-function refusalOf(text: string, name: string): RedisError {
-  const [, code] = /^STORE (\S+)/.exec(text) ?? [];
+/** Converts a storage failure on the coordinator `name` to an error for the client. */
+function storageFailure({ code }: StoreError, name: string): RedisError {
   if (code === 'unknown') return new RedisError(`UNCERTAIN the disk of ${name} failed`);
-  if (code === undefined) return new RedisError(text);
   return new RedisError(`CLUSTERDOWN the coordinator ${name} is ${code}`);
 }
 
 /** The member is there and has too much to do at this moment; the write has not begun. */
 function isBusy(error: unknown): boolean {
   if (!(error instanceof PeerError)) return false;
-  return error.code === 'overloaded' || error.message.startsWith('BUSY');
-}
-
-function hasCeased(error: unknown): boolean {
-  return error instanceof PeerError && error.message === ceased;
+  return error.code === 'overloaded' || isRefusedWith(error, 'busy');
 }
 
 /** Whether the error means that the write has certainly not happened. */
-function isRefusal({ message }: RedisError): boolean {
-  return message.startsWith('CLUSTERDOWN') || message.startsWith('MISCONF');
+function isRefusal(error: RedisError): boolean {
+  return isUnavailable(error) || error.code === 'not-writable';
 }
 
 /** What was sent anywhere may have happened, whatever others answered. */
 export function moreUncertain<T>(before: RedisError | undefined, now: T): RedisError | T {
-  return before?.message.startsWith('UNCERTAIN') === true ? before : now;
+  return before?.code === 'uncertain' ? before : now;
 }

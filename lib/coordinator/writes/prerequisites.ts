@@ -11,7 +11,6 @@ import { holdsCollection } from '../../causal/visible.ts';
 import type { Current } from '../../records/current.ts';
 import type { Place } from '../../records/place.ts';
 import { QuorumRead } from '../reads/quorum-read.ts';
-import { ceased } from '../succession/succession.ts';
 import type { WritePlan, WriteTools } from './write-plan.ts';
 
 /** Thrown by a decision on a collection before this node knows all of its elements. */
@@ -112,7 +111,7 @@ export class Prerequisites {
         else await elements.confirm(this.#place, count, parts.ring.self, least);
         return;
       } catch (error) {
-        const areTooFew = error instanceof RedisError && error.message !== ceased;
+        const areTooFew = error instanceof RedisError && error.code !== 'not-coordinator';
         if (!areTooFew || (count <= r && this.#plan.isPlain !== true)) throw error;
       }
     }

@@ -13,7 +13,7 @@
  * The client is answered by the deadline. What has not been sent by then never will be.
  */
 import { assert } from '../../base/assert.ts';
-import { RedisError, StoreError } from '../../base/errors.ts';
+import { NotCoordinator, RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import { merge, type Record, type Sibling } from '../../causal/record.ts';
 import { encodeRecord, recordBytes } from '../../causal/record-codec.ts';
@@ -27,7 +27,6 @@ import { atDeadline } from '../common/deadlines.ts';
 import type { WaitLimit } from '../common/ring-waits.ts';
 import { decideCovering } from '../common/update-core.ts';
 import type { Known } from '../reads/digest-reads.ts';
-import { ceased } from '../succession/succession.ts';
 import type { Cohort } from '../succession/under-way.ts';
 import { recordBytesMax } from './bundled-writes.ts';
 import { Prerequisites } from './prerequisites.ts';
@@ -215,7 +214,7 @@ export class QuorumWrite implements WaitLimit {
     let delivery: Delivery | undefined;
     const decideAndSend = (current: Current): Decision<UpdateResult> => {
       if (this.isOver) throw new RedisError('CLUSTERDOWN the time is over');
-      if (this.#isVoid()) throw new RedisError(ceased);
+      if (this.#isVoid()) throw new NotCoordinator();
       const { record, result } = decide(current);
       const sent = record ?? (this.#plan.sendsAlways ? current.record : undefined);
       if (sent !== undefined) {

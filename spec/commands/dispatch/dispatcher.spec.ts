@@ -6,7 +6,7 @@ import { Deferred, isLater } from '../../../lib/base/later.ts';
 import type { Command, Handler } from '../../../lib/commands/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { Overlap } from '../../../lib/commands/dispatch.ts';
-import { errorCodes } from '../../../lib/commands/error-codes.ts';
+import { errorPrefixes } from '../../../lib/commands/error-prefixes.ts';
 import type { Reply } from '../../../lib/protocol/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 
@@ -135,7 +135,7 @@ describe('dispatcher', () => {
     const ofAllRequests = new Set(['CLUSTERDOWN', 'LOADING']);
     const goRedisRepeats = /^(TRYAGAIN|READONLY|MASTERDOWN|NOREPLICAS)/;
     const phpredisHides = /^(ERR|NOSCRIPT|NOQUORUM|NOGOODSLAVE|WRONGTYPE|BUSYGROUP|NOGROUP)/;
-    for (const { code } of errorCodes.filter((row) => !ofAllRequests.has(row.code))) {
+    for (const { code } of errorPrefixes.filter((row) => !ofAllRequests.has(row.code))) {
       expect(code).to.not.match(goRedisRepeats).and.not.match(phpredisHides);
     }
   });

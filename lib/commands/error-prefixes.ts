@@ -10,7 +10,7 @@
  * NOGOODSLAVE, WRONGTYPE, BUSYGROUP or NOGROUP. So a refusal that concerns one request begins with
  * a word that no library knows.
  */
-export interface ErrorCode {
+export interface ErrorPrefix {
   readonly code: string;
   /** What follows it, as an example. */
   readonly text: string;
@@ -19,7 +19,7 @@ export interface ErrorCode {
   readonly libraries?: string;
 }
 
-export const errorCodes: readonly ErrorCode[] = [
+export const errorPrefixes: readonly ErrorPrefix[] = [
   {
     code: 'UNAVAILABLE',
     text: 'need 2 replicas, 1 reachable',

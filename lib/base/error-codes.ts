@@ -1,0 +1,75 @@
+/**
+ * Typed error codes. Callers decide whether to retry, reroute or give up by these, never by the
+ * message. Errors cross the network as text, and this file alone translates that text to a code.
+ */
+
+export type ErrorCode =
+  /** Too few nodes were reachable. Nothing was written. */
+  | 'unavailable'
+  /** This node is no longer the coordinator. Nothing was written, so the sender may reroute. */
+  | 'not-coordinator'
+  /** The write may or may not have been applied. */
+  | 'uncertain'
+  /** The disk is full or has failed. Nothing was written. */
+  | 'not-writable'
+  /** The only copy of the record fails its checksum. */
+  | 'corrupt'
+  /** The peer is overloaded or still starting. The request can be retried there. */
+  | 'busy'
+  /** The request was routed with an outdated ring layout. */
+  | 'stale-layout'
+  /** A transaction was rolled back because of the keys or the resources that it used. */
+  | 'aborted'
+  | 'wrong-type'
+  | 'no-group'
+  | 'already-exists'
+  /** Any other error with the prefix ERR. */
+  | 'generic'
+  | 'other';
+
+/** Peers recognize these errors by their wording, which therefore must not change. */
+export const wireText = {
+  notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
+  /** The end of the message when a transaction exceeds its time, memory or write limit. */
+  rolledBack: 'has changed nothing',
+} as const;
+
+const codesByPrefix: ReadonlyMap<string, ErrorCode> = new Map([
+  ['CLUSTERDOWN', 'unavailable'],
+  ['UNAVAILABLE', 'unavailable'],
+  ['UNCERTAIN', 'uncertain'],
+  ['MISCONF', 'not-writable'],
+  ['BUSY', 'busy'],
+  ['STALE', 'stale-layout'],
+  ['CROSSSLOT', 'aborted'],
+  ['TRYAGAIN', 'aborted'],
+  ['WRONGTYPE', 'wrong-type'],
+  ['NOGROUP', 'no-group'],
+  ['BUSYKEY', 'already-exists'],
+  ['ERR', 'generic'],
+]);
+
+/** Returns the first word of a RESP error. */
+export function errorPrefix(text: string): string {
+  const space = text.indexOf(' ');
+  return space < 0 ? text : text.slice(0, space);
+}
+
+export function withoutPrefix(text: string): string {
+  return text.slice(errorPrefix(text).length + 1);
+}
+
+/** The code of an error that was created without a more specific one. */
+export function defaultErrorCode(text: string): ErrorCode {
+  return codesByPrefix.get(errorPrefix(text)) ?? 'other';
+}
+
+/** Recovers the code of an error that a peer sent. */
+export function decodeErrorCode(text: string): ErrorCode {
+  if (text === wireText.notCoordinator) return 'not-coordinator';
+  const code = defaultErrorCode(text);
+  if (code !== 'generic') return code;
+  if (/^ERR Library \S+ already exists$/.test(text)) return 'already-exists';
+  const hitLuaLimit = /stack overflow|not enough memory/.test(text);
+  return hitLuaLimit || text.endsWith(wireText.rolledBack) ? 'aborted' : code;
+}
