@@ -51,11 +51,12 @@ export class SeedResolver {
 
   /**
    * The addresses that a ring member dials. The name of a single node is dialled as it is, because
-   * the dialled host becomes that member's host, and a name survives a change of address.
+   * the dialled host becomes that member's host, and a name survives a change of address. A name
+   * that recently had several addresses may be rotating through several nodes.
    */
   get memberAddresses(): readonly PeerAddress[] {
     return this.#entries.flatMap(({ seed, addresses, isShared }) =>
-      isShared || addresses.length === 0 ? addresses : [seed],
+      isShared || largerFamily(addresses).length !== 1 ? addresses : [seed],
     );
   }
 

@@ -52,10 +52,13 @@ describe('bootstrap with DNS names', () => {
     await expectHosts([...early, ...start('c', byName)], 'abc');
   });
 
-  it('combines answers that list one address at a time', async () => {
-    answer(() => 'abc'.charAt(Math.floor(world.time.nowMs / 1000) % 3));
-    await expectHosts(start('abc', byName), 'abc');
-  });
+  for (let seed = 1; seed <= 12; seed += 1) {
+    it(`combines answers that list one address at a time (seed ${seed})`, async () => {
+      world = new World(seed);
+      answer(() => 'abc'.charAt(Math.floor(world.time.nowMs / 1000) % 3));
+      await expectHosts(start('abc', byName), 'abc');
+    });
+  }
 
   it('keeps the name of a single node as its host', async () => {
     const seeds = ['a.test', 'b.test', 'c.test'];
