@@ -129,7 +129,7 @@ describe('a record that comes from a peer', () => {
     const first = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const second = put(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
     // The values are only passed through if the row need not be read from the disk.
-    await rig.run(rig.replica.readRecord(place));
+    rig.disk.get = () => undefined;
     const one = await rig.run(rig.replica.absorb(place, first));
     expect(one.siblings[0]?.bytes).to.equal(first.siblings[0]?.bytes);
     const both = await rig.run(rig.replica.absorb(place, second));
