@@ -10,10 +10,10 @@
  * The tables are also written to results/balance.md, the chart to results/balance.svg.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { type Change, nextLayout, planOf } from '../lib/ring/changes.ts';
-import { type Candidate, firstLayout } from '../lib/ring/claim.ts';
-import { slotCount } from '../lib/ring/slots.ts';
-import { alike, memberId } from '../spec/ring/arbitraries.ts';
+import { type Change, nextLayout, planOf } from '../lib/model/ring/changes.ts';
+import { type Candidate, firstLayout } from '../lib/model/ring/claim.ts';
+import { slotCount } from '../lib/model/ring/slots.ts';
+import { alike, memberId } from '../spec/model/ring/arbitraries.ts';
 import { stream } from '../spec/sim/seeded-random.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { type Point, svgOf } from './chart.ts';

@@ -10,7 +10,12 @@
  *   accused   healthy nodes that anybody took for suspect, resp. down, in 30 s in which each
  *             twentieth message is lost
  */
-import { entryOf, type GossipNode, GossipWorld, idOf } from '../spec/gossip/gossip-world.ts';
+import {
+  entryOf,
+  type GossipNode,
+  GossipWorld,
+  idOf,
+} from '../spec/cluster/gossip/gossip-world.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 
 const { values } = parseOptions(import.meta.url, {

@@ -7,7 +7,7 @@
  *
  * A key has one of 2^20 positions. Every owner of a key serves each request for it.
  */
-import type { Layout } from '../lib/ring/layout.ts';
+import type { Layout } from '../lib/model/ring/layout.ts';
 import type { SeededRandom } from '../spec/sim/seeded-random.ts';
 
 export const positionsCount = 2 ** 20;

@@ -2,10 +2,10 @@
  * Redynamo inside another program: for the tests of an application, or as a store embedded in one.
  * Nothing here concerns the process: no signal is caught, nothing is printed, nothing exits.
  */
-import { ConfReader } from './config/conf-reader.ts';
-import { Config, ConfigError, directiveOf } from './config/config.ts';
-import { launch } from './launch/launch.ts';
-import { openLog } from './launch/log.ts';
+import { ConfReader } from './server/config/conf-reader.ts';
+import { Config, ConfigError, directiveOf } from './server/config/config.ts';
+import { launch } from './server/launch/launch.ts';
+import { openLog } from './server/launch/log.ts';
 
 /** Several words of one directive, as `quorum` has them, are a list or one text. */
 export type DirectiveValue = string | number | boolean | readonly (string | number)[];

@@ -5,9 +5,9 @@
  */
 import { createRequire } from 'node:module';
 import zlib from 'node:zlib';
-import { takeArguments } from './launch/arguments.ts';
-import { answerSignals, awaitSignals } from './launch/signals.ts';
 import type * as Program from './program.ts';
+import { takeArguments } from './server/launch/arguments.ts';
+import { answerSignals, awaitSignals } from './server/launch/signals.ts';
 
 awaitSignals();
 try {

@@ -5,24 +5,24 @@
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { StoreError } from './base/errors.ts';
-import { parseCommandLine } from './config/command-line.ts';
-import { ConfReader } from './config/conf-reader.ts';
-import { rewriteConfFile } from './config/conf-writer.ts';
-import { Config, ConfigError } from './config/config.ts';
-import { directives } from './config/directives.ts';
+import { ListenError } from './base/runtime/listening.ts';
+import type { Log } from './base/runtime/ports.ts';
+import { IdentityError } from './cluster/membership/identity.ts';
+import { parseCommandLine } from './server/config/command-line.ts';
+import { ConfReader } from './server/config/conf-reader.ts';
+import { rewriteConfFile } from './server/config/conf-writer.ts';
+import { Config, ConfigError } from './server/config/config.ts';
+import { directives } from './server/config/directives.ts';
 import {
   belongsInBackground,
   report,
   serveInBackground,
   writePidFile,
-} from './launch/background.ts';
-import { type LaunchedNode, launch, version } from './launch/launch.ts';
-import { openLog } from './launch/log.ts';
-import { tellServiceManager } from './launch/service-manager.ts';
-import type { Answers } from './launch/signals.ts';
-import { IdentityError } from './membership/identity.ts';
-import { ListenError } from './runtime/listening.ts';
-import type { Log } from './runtime/ports.ts';
+} from './server/launch/background.ts';
+import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
+import { openLog } from './server/launch/log.ts';
+import { tellServiceManager } from './server/launch/service-manager.ts';
+import type { Answers } from './server/launch/signals.ts';
 
 // Little outlives a collection of young objects, so threads that help with it cost more than they
 // do: a ring on one machine takes a tenth less of its processors without them.

@@ -12,9 +12,9 @@ bundle() {
   esbuild --bundle --packages=external --platform=node --target=node20 --sourcemap \
     --log-level=warning --define:packageVersion="'$version'" "$@"
 }
-bundle lib/main.ts lib/index.ts lib/local-ring/main.ts \
+bundle lib/main.ts lib/index.ts local-ring/main=lib/server/local-ring/main.ts \
   --format=esm --splitting --outdir=dist --outbase=lib --chunk-names='parts/[name]-[hash]'
 bundle lib/index.ts lib/program.ts --format=cjs --outdir=dist/commonjs --out-extension:.js=.cjs
-bundle lib/launch/health-check.ts --format=esm --outfile=dist/health-check.js
+bundle lib/server/launch/health-check.ts --format=esm --outfile=dist/health-check.js
 cp dist/index.d.ts dist/commonjs/index.d.cts
 chmod +x dist/main.js

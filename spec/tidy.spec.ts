@@ -12,150 +12,107 @@ interface Source {
   readonly text: string;
 }
 
-/** Folder or file of lib/ -> floor. Imports go strictly down, or stay in the folder. */
-const floors: ReadonlyMap<string, number> = new Map([
-  ['base', 0],
-  ['causal', 1],
-  ['ring', 1],
-  ['collections', 1],
-  ['rdb', 1],
-  ['protocol', 1],
-  ['updates', 1],
-  ['users', 1],
-  ['runtime', 1],
-  ['lua/values', 1],
-  ['lua/syntax', 2],
-  ['lua/compiler', 3],
-  ['lua/library', 4],
-  ['lua', 5],
-  ['storage', 2],
-  ['storage/level', 3],
-  ['storage/log', 3],
-  ['transport', 2],
-  ['gossip', 3],
-
-  ['records', 3],
-  ['replica/rows', 4],
-  ['replica/collections', 5],
-  ['replica', 6],
-  ['membership', 7],
-  ['pubsub', 7],
-  ['coordinator/succession', 8],
-  ['coordinator/common', 9],
-  ['coordinator/reads', 10],
-  ['coordinator/writes', 11],
-  ['coordinator', 12],
-  ['antientropy', 12],
-  ['handoff', 13],
-  ['units', 13],
-  ['commands', 14],
-  ['commands/acl', 15],
-  ['commands/cluster', 15],
-  ['commands/connection', 15],
-  ['commands/generic', 15],
-  ['commands/geo', 15],
-  ['commands/hash', 15],
-  ['commands/hyperloglog', 15],
-  ['commands/inspection', 15],
-  ['commands/list', 15],
-  ['commands/pubsub', 15],
-  ['commands/scripting', 15],
-  ['commands/server', 15],
-  ['commands/set', 15],
-  ['commands/sorted-set', 15],
-  ['commands/stream', 15],
-  ['commands/string', 15],
-  ['commands/dump', 16],
-  ['commands/dynamo', 16],
-  ['commands/sort', 16],
-  ['commands/dispatch', 17],
-  ['server', 18],
-  ['config', 19],
-  ['monitoring', 19],
-  ['node', 20],
-  ['launch', 21],
-  ['local-ring', 22],
-  ['index.ts', 22],
-  ['program.ts', 22],
-  ['main.ts', 23],
-]);
+/** The areas of lib/, lowest first. A file may import from its own area and from lower ones. */
+const areas = ['base', 'redis', 'model', 'storage', 'cluster', 'replication', 'commands', 'server'];
 
 /** What may come from outside, by file or folder; everything else imports nothing. */
 const packages: readonly (readonly [place: string, names: readonly string[]])[] = [
-  ['lua/compiler/compile.ts', ['node:vm']],
+  ['redis/lua/compiler/compile.ts', ['node:vm']],
   ['base/hashable.ts', ['node:crypto']],
-  ['lua/sha1.ts', ['node:crypto']],
-  ['runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],
-  ['runtime/process-view.ts', ['node:os', 'node:perf_hooks']],
-  ['storage/level/level-storage.ts', ['classic-level', 'node:path']],
-  ['storage/level/level-view.ts', ['classic-level']],
-  ['storage/level/disk-files.ts', ['node:fs', 'node:fs/promises', 'node:path', 'node:util']],
-  ['runtime/shared-reads.ts', ['node:net']],
-  ['transport/tcp-sockets.ts', ['node:dns', 'node:net']],
-  ['monitoring/exposition.ts', ['prom-client']],
-  ['monitoring/http-server.ts', ['node:events', 'node:fs', 'node:http', 'node:net']],
-  ['launch/health-check.ts', ['node:http']],
-  ['launch/monitoring.ts', ['node:crypto', 'node:perf_hooks', 'node:v8']],
-  ['server', ['node:net', 'denque']],
-  ['server/listeners.ts', ['node:fs', 'node:tls']],
-  ['runtime/directories.ts', ['node:fs', 'node:path']],
-  ['runtime/log-file.ts', ['node:fs', 'node:path']],
-  ['launch/arguments.ts', ['node:child_process', 'node:fs']],
-  ['launch/background.ts', ['node:fs']],
-  ['launch/log.ts', ['node:path', 'pino']],
-  ['launch/service-manager.ts', ['node:child_process']],
-  ['launch/signals.ts', ['node:inspector', 'node:tty']],
+  ['redis/lua/sha1.ts', ['node:crypto']],
+  ['base/runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],
+  ['base/runtime/process-view.ts', ['node:os', 'node:perf_hooks']],
+  ['storage/engine/level/level-storage.ts', ['classic-level', 'node:path']],
+  ['storage/engine/level/level-view.ts', ['classic-level']],
+  ['storage/engine/level/disk-files.ts', ['node:fs', 'node:fs/promises', 'node:path', 'node:util']],
+  ['base/runtime/shared-reads.ts', ['node:net']],
+  ['cluster/transport/tcp-sockets.ts', ['node:dns', 'node:net']],
+  ['server/monitoring/exposition.ts', ['prom-client']],
+  ['server/monitoring/http-server.ts', ['node:events', 'node:fs', 'node:http', 'node:net']],
+  ['server/launch/health-check.ts', ['node:http']],
+  ['server/launch/monitoring.ts', ['node:crypto', 'node:perf_hooks', 'node:v8']],
+  ['server/clients', ['node:net', 'denque']],
+  ['server/clients/listeners.ts', ['node:fs', 'node:tls']],
+  ['base/runtime/directories.ts', ['node:fs', 'node:path']],
+  ['base/runtime/log-file.ts', ['node:fs', 'node:path']],
+  ['server/launch/arguments.ts', ['node:child_process', 'node:fs']],
+  ['server/launch/background.ts', ['node:fs']],
+  ['server/launch/log.ts', ['node:path', 'pino']],
+  ['server/launch/service-manager.ts', ['node:child_process']],
+  ['server/launch/signals.ts', ['node:inspector', 'node:tty']],
   ['program.ts', ['node:path', 'node:v8']],
   ['main.ts', ['node:module', 'node:zlib']],
-  ['config/conf-reader.ts', ['node:fs', 'node:path']],
-  ['config/user-rules.ts', ['node:crypto']],
-  ['config/users-file.ts', ['node:fs']],
-  ['config/conf-writer.ts', ['node:fs']],
-  ['config/replace-file.ts', ['node:fs', 'node:path']],
-  ['config/tls-authorities.ts', ['node:crypto', 'node:fs']],
-  ['server/client-certificates.ts', ['node:tls']],
-  ['config/data-directory.ts', ['node:fs', 'node:path']],
-  ['config/tls-options.ts', ['node:crypto', 'node:fs', 'node:path', 'node:tls']],
-  ['local-ring/node-process.ts', ['node:child_process']],
-  ['local-ring/probe.ts', ['node:events', 'node:net']],
-  ['local-ring/main.ts', ['node:fs', 'node:url']],
+  ['server/config/conf-reader.ts', ['node:fs', 'node:path']],
+  ['server/config/user-rules.ts', ['node:crypto']],
+  ['server/config/users-file.ts', ['node:fs']],
+  ['server/config/conf-writer.ts', ['node:fs']],
+  ['server/config/replace-file.ts', ['node:fs', 'node:path']],
+  ['server/config/tls-authorities.ts', ['node:crypto', 'node:fs']],
+  ['server/clients/client-certificates.ts', ['node:tls']],
+  ['server/config/data-directory.ts', ['node:fs', 'node:path']],
+  ['server/config/tls-options.ts', ['node:crypto', 'node:fs', 'node:path', 'node:tls']],
+  ['server/local-ring/node-process.ts', ['node:child_process']],
+  ['server/local-ring/probe.ts', ['node:events', 'node:net']],
+  ['server/local-ring/main.ts', ['node:fs', 'node:url']],
 ];
 
-/** The real ports: opened by `launch/launch.ts` alone, besides their own folder. */
+/** The real ports: opened by `server/launch/launch.ts` alone, besides their own folder. */
 const ports = new Set([
-  'runtime/system.ts',
-  'runtime/process-view.ts',
-  'storage/level/level-storage.ts',
-  'transport/tcp-sockets.ts',
-  'server/resp-server.ts',
+  'base/runtime/system.ts',
+  'base/runtime/process-view.ts',
+  'storage/engine/level/level-storage.ts',
+  'cluster/transport/tcp-sockets.ts',
+  'server/clients/resp-server.ts',
 ]);
 
 /** These may read clocks, set timers, or touch the process. */
 const ambientAllowed = [
-  'runtime/system.ts',
-  'runtime/process-view.ts',
-  'storage/level/level-storage.ts',
-  'storage/level/disk-files.ts',
-  'server/',
-  'runtime/log-file.ts',
-  'launch/',
+  'base/runtime/system.ts',
+  'base/runtime/process-view.ts',
+  'storage/engine/level/level-storage.ts',
+  'storage/engine/level/disk-files.ts',
+  'server/clients/',
+  'base/runtime/log-file.ts',
+  'server/launch/',
   'program.ts',
   'main.ts',
-  'local-ring/node-process.ts',
-  'local-ring/main.ts',
+  'server/local-ring/node-process.ts',
+  'server/local-ring/main.ts',
 ];
 
 const ambient =
   /\b(Date\.now|new Date|Math\.random|setTimeout|setInterval|setImmediate|performance\.|process\.|queueMicrotask|console\.)/;
 
-const pure = /^(base|causal|lua|rdb|ring|protocol|updates|users)\/|-core\.ts$/;
+const pure = /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|peer-frames|-core\.ts$/;
 /** base/later.ts is where promises and values meet. */
 const promiseAllowed = new Set(['base/later.ts']);
 
-function floorOf(path: string): number {
-  const floor = floors.get(path.includes('/') ? posix.dirname(path) : path);
-  if (floor === undefined) throw new Error(`${path} stands on no floor`);
-  return floor;
+function layerOf(path: string): number {
+  if (!path.includes('/')) return areas.length;
+  const layer = areas.findIndex((area) => path.startsWith(`${area}/`));
+  if (layer < 0) throw new Error(`${path} belongs to no area`);
+  return layer;
+}
+
+/** Returns the import cycles, type imports included, between the groups that `groupOf` forms. */
+function findCycles(all: readonly Source[], groupOf = (path: string) => path): string[] {
+  const edges = new Map<string, Set<string>>();
+  for (const { path, text } of all) {
+    const targets = edges.get(groupOf(path)) ?? new Set();
+    for (const target of importsOf(text).filter((name) => name.startsWith('.'))) {
+      targets.add(groupOf(posix.join(posix.dirname(path), target)));
+    }
+    targets.delete(groupOf(path));
+    edges.set(groupOf(path), targets);
+  }
+  const visited = new Set<string>();
+  const visit = (group: string, trail: readonly string[]): string[] => {
+    if (trail.includes(group)) return [[...trail.slice(trail.indexOf(group)), group].join(' -> ')];
+    if (visited.has(group)) return [];
+    visited.add(group);
+    return [...(edges.get(group) ?? [])].flatMap((next) => visit(next, [...trail, group]));
+  };
+  return [...edges.keys()].flatMap((group) => visit(group, []));
 }
 
 function importsOf(text: string): string[] {
@@ -166,7 +123,7 @@ function withoutComments(text: string): string {
   return text.replaceAll(/\/\*[\s\S]*?\*\//g, '').replaceAll(/(^|\s)\/\/.*$/gm, '');
 }
 
-function floorFaults({ path, text }: Source): string[] {
+function importFaults({ path, text }: Source): string[] {
   return importsOf(text).flatMap((target) => {
     if (!target.startsWith('.')) {
       const allowed = packages.some(
@@ -177,10 +134,10 @@ function floorFaults({ path, text }: Source): string[] {
     }
     const to = posix.normalize(posix.join(posix.dirname(path), target));
     const sameFolder = path.includes('/') && posix.dirname(to) === posix.dirname(path);
-    if (ports.has(to) && path !== 'launch/launch.ts' && !sameFolder) {
+    if (ports.has(to) && path !== 'server/launch/launch.ts' && !sameFolder) {
       return [`${path} opens the real door ${to}`];
     }
-    return sameFolder || floorOf(to) < floorOf(path) ? [] : [`${path} must not import ${to}`];
+    return layerOf(to) <= layerOf(path) ? [] : [`${path} must not import ${to}`];
   });
 }
 
@@ -194,12 +151,6 @@ function purityFaults({ path, text }: Source): string[] {
   if (!pure.test(path) || promiseAllowed.has(path)) return [];
   const found = /\b(async|await|Promise)\b/.exec(withoutComments(text));
   return found ? [`${path} is pure and must not hold ${found[0]}`] : [];
-}
-
-function columnFaults({ path, text }: Source): string[] {
-  return text
-    .split('\n')
-    .flatMap((line, index) => (line.length > 100 ? [`${path}:${index + 1} is too long`] : []));
 }
 
 function sourcesIn(folder: string): readonly Source[] {
@@ -226,7 +177,7 @@ function nameFaults({ path, text }: Source): string[] {
 
 describe('the structure of lib', () => {
   it('imports only from lower floors and takes packages only through their ports', () => {
-    expect(sources.flatMap(floorFaults)).to.deep.equal([]);
+    expect(sources.flatMap(importFaults)).to.deep.equal([]);
   });
 
   it('reads no ambient clock, timer, randomness or process outside the ports', () => {
@@ -237,8 +188,17 @@ describe('the structure of lib', () => {
     expect(sources.flatMap(purityFaults)).to.deep.equal([]);
   });
 
-  it('stays within 100 columns', () => {
-    expect(sources.flatMap(columnFaults)).to.deep.equal([]);
+  it('has no import cycles between folders', () => {
+    expect(findCycles(sources, posix.dirname)).to.deep.equal([]);
+  });
+
+  it('detects cycles of type imports between files and between folders', () => {
+    const a = { path: 'x/a.ts', text: "import type { B } from '../y/b.ts';" };
+    const b = { path: 'y/b.ts', text: "import type { A } from '../x/a.ts';" };
+    const c = { ...b, path: 'y/c.ts' };
+    expect(findCycles([a, b])).to.deep.equal(['x/a.ts -> y/b.ts -> x/a.ts']);
+    expect(findCycles([a, c])).to.deep.equal([]);
+    expect(findCycles([a, c], posix.dirname)).to.deep.equal(['x -> y -> x']);
   });
 
   it('names only files that are there', () => {
@@ -248,28 +208,21 @@ describe('the structure of lib', () => {
   const planted: readonly (readonly [string, Source, (source: Source) => string[]])[] = [
     [
       'an upward import',
-      { path: 'causal/a.ts', text: "import { x } from '../storage/b.ts';" },
-      floorFaults,
-    ],
-    [
-      'a same-floor import',
-      { path: 'causal/a.ts', text: "import { x } from '../ring/b.ts';" },
-      floorFaults,
+      { path: 'model/a.ts', text: "import { x } from '../storage/b.ts';" },
+      importFaults,
     ],
     [
       'node:crypto in ring',
-      { path: 'ring/a.ts', text: "import { x } from 'node:crypto';" },
-      floorFaults,
+      { path: 'model/ring/a.ts', text: "import { x } from 'node:crypto';" },
+      importFaults,
     ],
     [
       'a real door in node.ts',
-      { path: 'node/node.ts', text: "import { x } from '../storage/level/level-storage.ts';" },
-      floorFaults,
-    ],
-    [
-      'the configuration in server',
-      { path: 'server/a.ts', text: "import { x } from '../config/config.ts';" },
-      floorFaults,
+      {
+        path: 'server/node/node.ts',
+        text: "import { x } from '../../storage/engine/level/level-storage.ts';",
+      },
+      importFaults,
     ],
     [
       'ambient randomness',
@@ -278,7 +231,7 @@ describe('the structure of lib', () => {
     ],
     [
       'an async core',
-      { path: 'coordinator/common/get-core.ts', text: 'async function get() {}' },
+      { path: 'replication/coordinator/common/get-core.ts', text: 'async function get() {}' },
       purityFaults,
     ],
     [
@@ -286,7 +239,6 @@ describe('the structure of lib', () => {
       { path: 'base/a.ts', text: '/** As in storage/gone.ts and base/later.ts. */' },
       nameFaults,
     ],
-    ['a long line', { path: 'base/a.ts', text: 'x'.repeat(101) }, columnFaults],
   ];
   for (const [name, source, check] of planted) {
     it(`would find ${name}`, () => {

@@ -1,6 +1,6 @@
 /**
- * HalfSipHash-2-4. With 32 bits of output it orders storage keys within a slot (storage/keys.ts),
- * with 64 it is the hash of records in the hash trees (antientropy/hash-trees.ts). It is keyed, so
+ * HalfSipHash-2-4. With 32 bits of output it orders storage keys within a slot (storage/engine/keys.ts),
+ * with 64 it is the hash of records in the hash trees (replication/antientropy/hash-trees.ts). It is keyed, so
  * that an attacker without the ring key cannot pile keys up under one hash, and works on 32-bit
  * words, so that it runs on plain JavaScript integers.
  *

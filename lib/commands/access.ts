@@ -6,12 +6,12 @@
 import { own } from '../base/bytes.ts';
 import { RedisError, wrongType } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
-import { siblingKind } from '../causal/record.ts';
-import { ownUpdate } from '../coordinator/common/borrowed.ts';
-import type { UpdateResult } from '../coordinator/common/coordinator.ts';
-import type { Reply } from '../protocol/reply.ts';
-import { type ElementKind, elementKindOf } from '../storage/element-keys.ts';
-import type { Update, Visible } from '../updates/update.ts';
+import { siblingKind } from '../model/causal/record.ts';
+import type { Update, Visible } from '../model/strings/update.ts';
+import type { Reply } from '../redis/resp/reply.ts';
+import { ownUpdate } from '../replication/coordinator/common/borrowed.ts';
+import type { UpdateResult } from '../replication/coordinator/common/coordinator.ts';
+import { type ElementKind, elementKindOf } from '../storage/engine/element-keys.ts';
 import type { Call } from './command.ts';
 import { noteWrite, notify, tellMiss } from './key-notes.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from './notifier.ts';

@@ -1,5 +1,5 @@
 /** What DYN.LOAD needs from the host to find and replay an append-only file. */
-import type { DirectoryEntry } from '../storage/level/disk-files.ts';
+import type { DirectoryEntry } from '../storage/engine/level/disk-files.ts';
 import type { Command } from './command.ts';
 import type { Dispatch } from './dispatch.ts';
 

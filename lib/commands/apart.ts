@@ -3,7 +3,7 @@
  * if none owns all of them, or as long as those that do are down.
  */
 import { RedisError } from '../base/errors.ts';
-import type { Key } from '../units/unit.ts';
+import type { Key } from '../replication/transactions/unit.ts';
 import { argument } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { isOfFirstRelease } from './first-release.ts';

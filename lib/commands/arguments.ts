@@ -9,7 +9,7 @@ import { assert } from '../base/assert.ts';
 import { copied, copyInto, u48Max, viewOf } from '../base/bytes.ts';
 import { parseDouble } from '../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../base/errors.ts';
-import { fitsInt64, parseInt64, parseInteger } from '../updates/integers.ts';
+import { fitsInt64, parseInt64, parseInteger } from '../model/strings/integers.ts';
 
 /** An argument that exists, because the arity of the command was checked. */
 export function argument(args: readonly Buffer[], index: number): Buffer {

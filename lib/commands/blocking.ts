@@ -1,14 +1,14 @@
 /**
  * Commands that wait until a key has something for them (BLPOP, BZPOPMIN, XREAD BLOCK, ...). Such a
  * command is a try that answers null if there is nothing. It is tried once; then its client waits
- * (units/key-waits.ts) and tries again whenever it is called. Inside MULTI and scripts it is tried
+ * (replication/transactions/key-waits.ts) and tries again whenever it is called. Inside MULTI and scripts it is tried
  * once and never waits, as in Redis.
  */
 
 import type { ErrorCode } from '../base/error-codes.ts';
 import { hasCode, isUnavailable, RedisError } from '../base/errors.ts';
 import { Deferred, isLater, type Later } from '../base/later.ts';
-import { nullArray, type Reply } from '../protocol/reply.ts';
+import { nullArray, type Reply } from '../redis/resp/reply.ts';
 import { argument, double, ownAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { countedKeys } from './command-index.ts';
@@ -37,14 +37,14 @@ export interface Blocking {
   readonly nothing: Reply;
   /** The key of which it has taken an element; left out: it only reads. */
   readonly takenFrom?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
-  /** An element is for one client of each line (units/waiting-room.ts). */
+  /** An element is for one client of each line (replication/transactions/waiting-room.ts). */
   readonly lineOf?: (args: readonly Buffer[]) => string;
   /** The request of the tries after the first, if that is another one. */
   readonly whileWaiting?: (args: readonly Buffer[]) => readonly Buffer[];
   /** Left out: it waits on until a key holds what it can take. */
   readonly endOf?: EndOfWait;
   /**
-   * What it has taken goes back if the answer is lost (units/parcels.ts), so it is tried again.
+   * What it has taken goes back if the answer is lost (replication/transactions/parcels.ts), so it is tried again.
    */
   readonly comesBack?: true;
 }

@@ -1,5 +1,5 @@
 /** Redis' categories of commands: some follow from the flags of a row, one from its group. */
-import { categories } from '../users/catalogue.ts';
+import { categories } from '../redis/acl/catalogue.ts';
 import type { Command, CommandGroup } from './command.ts';
 import { groupCategories } from './command-facts.ts';
 

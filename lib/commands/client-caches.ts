@@ -5,7 +5,7 @@
  * changes; in broadcast mode a client hears of every key with its prefixes, of those that change
  * together in one message for each prefix. Over a ring a node with such clients has the other
  * members send it the keys that they change, and hears that all have changed where some of that may
- * have been lost (pubsub/ring-peers.ts) or never told (`untold-changes.ts`).
+ * have been lost (cluster/pubsub/ring-peers.ts) or never told (`untold-changes.ts`).
  *
  * Invariant: an answer that was read before a change leaves before the news of that change, so a
  * client never keeps an old value for good.
@@ -13,11 +13,11 @@
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { after, isExpected, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { LinkedMap } from '../base/linked-map.ts';
-import { PushReply, type Reply } from '../protocol/reply.ts';
-import { allChanged, changesTopic } from '../pubsub/channels.ts';
-import type { PubSub } from '../pubsub/pubsub.ts';
-import type { Subscriber } from '../pubsub/topics.ts';
-import type { Timers } from '../runtime/ports.ts';
+import type { Timers } from '../base/runtime/ports.ts';
+import { allChanged, changesTopic } from '../cluster/pubsub/channels.ts';
+import type { PubSub } from '../cluster/pubsub/pubsub.ts';
+import type { Subscriber } from '../cluster/pubsub/topics.ts';
+import { PushReply, type Reply } from '../redis/resp/reply.ts';
 import type { Client, Clients, Ports, Settings } from './ports.ts';
 import type { Session } from './session.ts';
 import { isSubscribed } from './subscribed.ts';

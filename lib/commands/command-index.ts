@@ -4,7 +4,7 @@
  * case, and no string is made of it.
  */
 import { type Later, shaped } from '../base/later.ts';
-import { ErrorReply, type Reply } from '../protocol/reply.ts';
+import { ErrorReply, type Reply } from '../redis/resp/reply.ts';
 import { isWord, ownAll } from './arguments.ts';
 import type { Call, Command, Handler, KeyWord } from './command.ts';
 import { largeRequestArguments } from './dispatch.ts';

@@ -6,10 +6,10 @@
  */
 
 import type { Later } from '../base/later.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import type { Reply } from '../protocol/reply.ts';
-import type { LookUp } from '../replica/look-up.ts';
-import type { Unit } from '../units/unit.ts';
+import type { Reply } from '../redis/resp/reply.ts';
+import type { Coordinator } from '../replication/coordinator/common/coordinator.ts';
+import type { Unit } from '../replication/transactions/unit.ts';
+import type { LookUp } from '../storage/replica/look-up.ts';
 import type { CommandIndex } from './command-index.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import type { Overlap } from './dispatch.ts';

@@ -1,6 +1,6 @@
 /** The databases that a request accesses, for users restricted by Valkey's `db=` rule. */
 import { parseInteger } from '../base/units.ts';
-import type { DatabaseUse } from '../users/decision.ts';
+import type { DatabaseUse } from '../redis/acl/decision.ts';
 import { isWord } from './arguments.ts';
 import { categoriesOf } from './categories.ts';
 import type { CommandEntry } from './command-index.ts';

@@ -9,9 +9,9 @@
  *             | (u8 db, key, version) each | varint commands | (varint arguments, each) each
  *             | u8 1: only the first of them may be run, 2: all of them, and the sender counts them
  *             | name and rules of a user that may not do everything, where scripts are among them
- *   answer    the reply of EXEC (protocol/reply-codec.ts)
+ *   answer    the reply of EXEC (redis/resp/reply-codec.ts)
  *             | if 4 was added to the request's last u8: varint count | each key that was read
- *             | the label of each parcel for the client (units/parcels.ts)
+ *             | the label of each parcel for the client (replication/transactions/parcels.ts)
  *
  * Keys, versions, arguments, rules and labels have their length before them. What a client asks for
  * was checked where it is connected; what its scripts do is checked where they run.
@@ -23,14 +23,14 @@ import { copied, unborrowed } from '../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
-import type { PeerRef } from '../coordinator/common/coordinator.ts';
-import { Unanswered } from '../coordinator/common/unanswered.ts';
-import type { Ticket } from '../coordinator/succession/hold-back.ts';
-import { timesAnew } from '../coordinator/succession/succession.ts';
-import { ErrorReply, type Reply } from '../protocol/reply.ts';
-import { encodeReply, readReply } from '../protocol/reply-codec.ts';
-import { slotOf } from '../ring/slots.ts';
-import { keyText } from '../units/unit.ts';
+import type { Ticket } from '../cluster/leadership/hold-back.ts';
+import { timesAnew } from '../cluster/leadership/succession.ts';
+import { slotOf } from '../model/ring/slots.ts';
+import { ErrorReply, type Reply } from '../redis/resp/reply.ts';
+import { encodeReply, readReply } from '../redis/resp/reply-codec.ts';
+import type { PeerRef } from '../replication/coordinator/common/coordinator.ts';
+import { Unanswered } from '../replication/coordinator/common/unanswered.ts';
+import { keyText } from '../replication/transactions/unit.ts';
 import type { ChangeWatch } from './client-caches.ts';
 import type { Call } from './command.ts';
 import type { CommandIndex } from './command-index.ts';

@@ -1,6 +1,6 @@
 /** What is refused to users goes into the log of ACL LOG. */
-import type { Denial } from '../users/decision.ts';
-import type { Refused } from '../users/denial-log.ts';
+import type { Denial } from '../redis/acl/decision.ts';
+import type { Refused } from '../redis/acl/denial-log.ts';
 import { clientLine } from './client-line.ts';
 import type { Call } from './command.ts';
 import type { CommandEntry } from './command-index.ts';

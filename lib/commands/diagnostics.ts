@@ -3,10 +3,10 @@
  * that took long.
  */
 import { isLater, type Later, type Listener, tell } from '../base/later.ts';
-import { Prepared, type Reply, SimpleString } from '../protocol/reply.ts';
-import { slotOf } from '../ring/slots.ts';
-import type { LongWaits, Span, WaitReason } from '../runtime/long-waits.ts';
-import type { Clock } from '../runtime/ports.ts';
+import type { LongWaits, Span, WaitReason } from '../base/runtime/long-waits.ts';
+import type { Clock } from '../base/runtime/ports.ts';
+import { slotOf } from '../model/ring/slots.ts';
+import { Prepared, type Reply, SimpleString } from '../redis/resp/reply.ts';
 import type { Call } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
 import { LatencyMonitor } from './latency-monitor.ts';

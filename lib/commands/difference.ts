@@ -1,6 +1,6 @@
 /** The difference of sets, for SDIFF and ZDIFF. */
-import { Elements } from '../collections/elements.ts';
-import type { Element } from '../collections/ordering.ts';
+import { Elements } from '../model/collections/elements.ts';
+import type { Element } from '../model/collections/ordering.ts';
 import type { Members } from './gathering.ts';
 
 /** From this ratio of sizes on it is quicker to list a set than to ask it for each member. */

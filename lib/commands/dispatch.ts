@@ -4,7 +4,7 @@
  * methods.
  */
 import type { Later } from '../base/later.ts';
-import type { Reply } from '../protocol/reply.ts';
+import type { Reply } from '../redis/resp/reply.ts';
 import type { CommandEntry } from './command-index.ts';
 import type { Session } from './session.ts';
 

@@ -6,9 +6,9 @@
  * is renamed first. That includes loaded dumps, because a load can skip keys.
  */
 import { isError, RedisError, StoreError } from '../base/errors.ts';
-import { isDumpFile, isOwnFile } from '../rdb/dump-file.ts';
-import type { System } from '../runtime/ports.ts';
-import type { SmallFiles } from '../storage/storage.ts';
+import type { System } from '../base/runtime/ports.ts';
+import { isDumpFile, isOwnFile } from '../redis/rdb/dump-file.ts';
+import type { SmallFiles } from '../storage/engine/storage.ts';
 import {
   decodeSaveRecord,
   dumpIdBytes,

@@ -10,10 +10,10 @@
  */
 import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
-import { timesAnew } from '../coordinator/succession/succession.ts';
-import type { Reply } from '../protocol/reply.ts';
-import type { Timer } from '../runtime/ports.ts';
-import { keyText } from '../units/unit.ts';
+import type { Timer } from '../base/runtime/ports.ts';
+import { timesAnew } from '../cluster/leadership/succession.ts';
+import type { Reply } from '../redis/resp/reply.ts';
+import { keyText } from '../replication/transactions/unit.ts';
 import { argument, copiedAll } from './arguments.ts';
 import type { Call, Command, Handler } from './command.ts';
 import { delegate } from './delegated.ts';

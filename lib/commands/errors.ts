@@ -6,7 +6,7 @@
 
 import { withoutPrefix } from '../base/error-codes.ts';
 import { isUnavailable, RedisError, StoreError, type StoreErrorCode } from '../base/errors.ts';
-import { ErrorReply } from '../protocol/reply.ts';
+import { ErrorReply } from '../redis/resp/reply.ts';
 
 export const noAuth = 'NOAUTH Authentication required.';
 export const notInMulti = 'ERR Command not allowed inside a transaction';

@@ -11,7 +11,7 @@
  */
 import { RedisError, StoreError } from '../base/errors.ts';
 import { Deferred, isLater, type Later } from '../base/later.ts';
-import { NotHere, type Unit } from '../units/unit.ts';
+import { NotHere, type Unit } from '../replication/transactions/unit.ts';
 import type { Call } from './command.ts';
 import { largeRequestArguments } from './dispatch.ts';
 import { errorReply } from './errors.ts';

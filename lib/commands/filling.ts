@@ -1,15 +1,16 @@
 /**
- * Collections that are made as a whole, however large. Their crates (records/fills.ts) are stored
+ * Collections that are made as a whole, however large. Their crates (storage/records/fills.ts) are stored
  * ahead, while others are served; then one small write puts them in the place of what the key held.
  */
-import type { Dot } from '../causal/record.ts';
-import { crated } from '../collections/copying.ts';
-import type { CrateWriter } from '../collections/crates.ts';
-import type { Elements } from '../collections/elements.ts';
-import { inTurns } from '../runtime/in-turns.ts';
-import type { ElementKind } from '../storage/element-keys.ts';
-import type { KeyElements } from '../units/key-elements.ts';
-import type { Key, Unit } from '../units/unit.ts';
+
+import { inTurns } from '../base/runtime/in-turns.ts';
+import type { Dot } from '../model/causal/record.ts';
+import { crated } from '../model/collections/copying.ts';
+import type { CrateWriter } from '../model/collections/crates.ts';
+import type { Elements } from '../model/collections/elements.ts';
+import type { KeyElements } from '../replication/transactions/key-elements.ts';
+import type { Key, Unit } from '../replication/transactions/unit.ts';
+import type { ElementKind } from '../storage/engine/element-keys.ts';
 import type { Call } from './command.ts';
 import type { Ports } from './ports.ts';
 

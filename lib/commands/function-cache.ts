@@ -10,11 +10,11 @@
  */
 import { RedisError, StoreError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
-import { type Coordinator, pageKeysMax } from '../coordinator/common/coordinator.ts';
-import { loadLibrary } from '../lua/function-library.ts';
-import type { FunctionLibrary } from '../lua/host.ts';
-import type { Clock } from '../runtime/ports.ts';
-import type { Visible } from '../updates/update.ts';
+import type { Clock } from '../base/runtime/ports.ts';
+import type { Visible } from '../model/strings/update.ts';
+import { loadLibrary } from '../redis/lua/function-library.ts';
+import type { FunctionLibrary } from '../redis/lua/host.ts';
+import { type Coordinator, pageKeysMax } from '../replication/coordinator/common/coordinator.ts';
 
 /** Databases of clients are numbered below it, unless there are 256. */
 export const functionsDb = 255;

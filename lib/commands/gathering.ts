@@ -7,17 +7,17 @@ import { assert } from '../base/assert.ts';
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { hasCode } from '../base/errors.ts';
 import type { Later } from '../base/later.ts';
-import { Elements } from '../collections/elements.ts';
-import { valueOfScore } from '../collections/scores.ts';
+import { sideBySide } from '../base/runtime/side-by-side.ts';
+import { Elements } from '../model/collections/elements.ts';
+import { valueOfScore } from '../model/collections/scores.ts';
 import {
   Bulk,
   DoubleReply,
   type PairsReply,
   type Reply,
   type SetReply,
-} from '../protocol/reply.ts';
-import { sideBySide } from '../runtime/side-by-side.ts';
-import type { KeyElements } from '../units/key-elements.ts';
+} from '../redis/resp/reply.ts';
+import type { KeyElements } from '../replication/transactions/key-elements.ts';
 import type { Call } from './command.ts';
 import { onlyAsUnit } from './together.ts';
 

@@ -2,7 +2,7 @@
  * The HELP of a command with subcommands, printed from its rows as Redis prints its own: a title,
  * then two lines for each subcommand, all of them simple strings.
  */
-import { type Reply, SimpleString } from '../protocol/reply.ts';
+import { type Reply, SimpleString } from '../redis/resp/reply.ts';
 import type { Command, CommandGroup } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
 

@@ -4,9 +4,9 @@
  * may come between.
  */
 import { emptyBytes } from '../base/bytes.ts';
-import { scoreOfValue } from '../collections/scores.ts';
-import type { PeerRef } from '../coordinator/common/coordinator.ts';
-import { ErrorReply, NullArray, nullArray, type Reply } from '../protocol/reply.ts';
+import { scoreOfValue } from '../model/collections/scores.ts';
+import { ErrorReply, NullArray, nullArray, type Reply } from '../redis/resp/reply.ts';
+import type { PeerRef } from '../replication/coordinator/common/coordinator.ts';
 import { noOwnerOfAll, refusingApart } from './apart.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';

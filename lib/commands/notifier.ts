@@ -6,9 +6,10 @@
  *
  * An event is told by the node that coordinated the write, once the write is there to be read.
  */
-import type { UpdateResult } from '../coordinator/common/coordinator.ts';
-import type { PubSub } from '../pubsub/pubsub.ts';
-import type { Update, UpdateKind } from '../updates/update.ts';
+
+import type { PubSub } from '../cluster/pubsub/pubsub.ts';
+import type { Update, UpdateKind } from '../model/strings/update.ts';
+import type { UpdateResult } from '../replication/coordinator/common/coordinator.ts';
 import { ClientCaches } from './client-caches.ts';
 import type { Ports } from './ports.ts';
 import type { Session } from './session.ts';

@@ -5,9 +5,9 @@
 
 import { RedisError } from '../base/errors.ts';
 import { hashableKey } from '../base/hashable.ts';
-import type { ErrorReply } from '../protocol/reply.ts';
-import type { Place } from '../records/place.ts';
-import type { Key } from '../units/unit.ts';
+import type { ErrorReply } from '../redis/resp/reply.ts';
+import type { Key } from '../replication/transactions/unit.ts';
+import type { Place } from '../storage/records/place.ts';
 import { isWord } from './arguments.ts';
 import type { QueuedCommand } from './session.ts';
 

@@ -3,8 +3,8 @@
  * that the other members of a ring do not take this node for down.
  */
 import { longMin } from '../base/long-turns.ts';
-import type { Element } from '../collections/ordering.ts';
-import type { Ranked } from '../collections/ranked.ts';
+import type { Element } from '../model/collections/ordering.ts';
+import type { Ranked } from '../model/collections/ranked.ts';
 import type { Call } from './command.ts';
 
 /** As `Array.from`. */

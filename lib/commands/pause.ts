@@ -4,7 +4,7 @@
  * mode and the later end hold, as in Redis.
  */
 import { Deferred } from '../base/later.ts';
-import type { Timer, Timers } from '../runtime/ports.ts';
+import type { Timer, Timers } from '../base/runtime/ports.ts';
 import type { Session } from './session.ts';
 
 export class Pause {

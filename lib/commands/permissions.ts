@@ -7,8 +7,8 @@ import {
   denialOf,
   type KeyUse,
   type Wish,
-} from '../users/decision.ts';
-import type { Rights } from '../users/rights.ts';
+} from '../redis/acl/decision.ts';
+import type { Rights } from '../redis/acl/rights.ts';
 import { isWord } from './arguments.ts';
 import type { Call } from './command.ts';
 import type { CommandEntry } from './command-index.ts';

@@ -1,9 +1,9 @@
 /** Random elements of a collection, each equally likely (HRANDFIELD, SRANDMEMBER, SPOP, ...). */
 import { RedisError, syntaxError } from '../base/errors.ts';
-import type { Element } from '../collections/ordering.ts';
-import type { KeyElements } from '../units/key-elements.ts';
-import { keyText } from '../units/unit.ts';
-import { int64Max, int64Min } from '../updates/integers.ts';
+import type { Element } from '../model/collections/ordering.ts';
+import { int64Max, int64Min } from '../model/strings/integers.ts';
+import type { KeyElements } from '../replication/transactions/key-elements.ts';
+import { keyText } from '../replication/transactions/unit.ts';
 import { argument, clampedInteger, integer64, isWord } from './arguments.ts';
 import { type Call, drawn } from './command.ts';
 import { listPaced } from './pacing.ts';

@@ -4,27 +4,27 @@
  */
 
 import type { Later } from '../base/later.ts';
-import type { ContextCodec } from '../causal/context.ts';
-import type { Stamp } from '../causal/record.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import type { FullDisks } from '../coordinator/succession/full-disks.ts';
-import type { HoldBack } from '../coordinator/succession/hold-back.ts';
-import type { RingView } from '../coordinator/succession/ring-view.ts';
-import type { Member } from '../gossip/member.ts';
-import type { PlannedChange } from '../membership/ring-changes.ts';
-import type { Refusal } from '../membership/standing.ts';
-import type { Reply } from '../protocol/reply.ts';
-import type { PubSub } from '../pubsub/pubsub.ts';
-import type { Subscriber } from '../pubsub/topics.ts';
-import type { Plan } from '../ring/changes.ts';
-import type { SlotMap } from '../ring/slot-map.ts';
-import type { LongWaits } from '../runtime/long-waits.ts';
-import type { ProcessFacts, System } from '../runtime/ports.ts';
-import type { SmallFiles } from '../storage/storage.ts';
-import type { KeyWaits } from '../units/key-waits.ts';
-import type { Parcels } from '../units/parcels.ts';
-import type { ScriptExchange } from '../units/script-exchange.ts';
-import type { Units } from '../units/unit.ts';
+import type { LongWaits } from '../base/runtime/long-waits.ts';
+import type { ProcessFacts, System } from '../base/runtime/ports.ts';
+import type { Member } from '../cluster/gossip/member.ts';
+import type { FullDisks } from '../cluster/leadership/full-disks.ts';
+import type { HoldBack } from '../cluster/leadership/hold-back.ts';
+import type { RingView } from '../cluster/leadership/ring-view.ts';
+import type { PlannedChange } from '../cluster/membership/ring-changes.ts';
+import type { Refusal } from '../cluster/membership/standing.ts';
+import type { PubSub } from '../cluster/pubsub/pubsub.ts';
+import type { Subscriber } from '../cluster/pubsub/topics.ts';
+import type { ContextCodec } from '../model/causal/context.ts';
+import type { Stamp } from '../model/causal/record.ts';
+import type { Plan } from '../model/ring/changes.ts';
+import type { SlotMap } from '../model/ring/slot-map.ts';
+import type { Reply } from '../redis/resp/reply.ts';
+import type { Coordinator } from '../replication/coordinator/common/coordinator.ts';
+import type { KeyWaits } from '../replication/transactions/key-waits.ts';
+import type { Parcels } from '../replication/transactions/parcels.ts';
+import type { ScriptExchange } from '../replication/transactions/script-exchange.ts';
+import type { Units } from '../replication/transactions/unit.ts';
+import type { SmallFiles } from '../storage/engine/storage.ts';
 import type { AofSupport } from './aof-support.ts';
 import type { EditLines } from './edit-lines.ts';
 import type { KeptNames } from './function-cache.ts';
@@ -169,7 +169,7 @@ export interface Ports {
   readonly contexts: ContextCodec;
   /** The current state of the ring. */
   ring(): Ring;
-  /** Whether all members can do something new: see `coordinator/succession/capabilities.ts`. */
+  /** Whether all members can do something new: see `cluster/leadership/capabilities.ts`. */
   readonly members: Pick<RingView, 'allCan' | 'requireAll'>;
   /** The slot map for cluster clients; the same object until it changes. */
   slotMap(): SlotMap;

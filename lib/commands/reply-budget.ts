@@ -2,9 +2,9 @@
  * Applies the hard `client-output-buffer-limit` while a reply is being built. A client whose reply
  * exceeds the limit is going to be disconnected, so the rest of that reply is never materialized.
  */
-import { oversizedReply, PackedReply, type Reply } from '../protocol/reply.ts';
-import { encodeReply } from '../protocol/reply-codec.ts';
-import { itemCount, replyBytes } from '../protocol/reply-size.ts';
+import { oversizedReply, PackedReply, type Reply } from '../redis/resp/reply.ts';
+import { encodeReply } from '../redis/resp/reply-codec.ts';
+import { itemCount, replyBytes } from '../redis/resp/reply-size.ts';
 import type { Call } from './command.ts';
 import type { CommandEntry } from './command-index.ts';
 import { outputLimit } from './output-limit.ts';

@@ -1,8 +1,8 @@
 /** Runs one save at a time, and tracks the results for LASTSAVE, INFO and metrics. */
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
-import type { Clock, System } from '../runtime/ports.ts';
-import type { SmallFiles } from '../storage/storage.ts';
+import type { Clock, System } from '../base/runtime/ports.ts';
+import type { SmallFiles } from '../storage/engine/storage.ts';
 import { DumpDirectory, type DumpSource } from './dump-directory.ts';
 
 export class Saves {

@@ -6,10 +6,10 @@
  */
 import { own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
-import type { Script } from '../lua/host.ts';
-import { compileScript } from '../lua/script.ts';
-import { sha1 } from '../lua/sha1.ts';
-import type { ScriptSources } from '../units/script-exchange.ts';
+import type { Script } from '../redis/lua/host.ts';
+import { compileScript } from '../redis/lua/script.ts';
+import { sha1 } from '../redis/lua/sha1.ts';
+import type { ScriptSources } from '../replication/transactions/script-exchange.ts';
 
 export const evaluatedMax = 500;
 

@@ -1,6 +1,6 @@
 import { hasCode, NotCoordinator } from '../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../base/later.ts';
-import { ErrorReply, type Reply } from '../protocol/reply.ts';
+import { ErrorReply, type Reply } from '../redis/resp/reply.ts';
 import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
 import { delegate } from './delegated.ts';

@@ -1,7 +1,7 @@
 import type { Later } from '../base/later.ts';
-import { Replies, type Reply } from '../protocol/reply.ts';
-import type { ClientSubscriptions } from '../pubsub/channels.ts';
-import type { Parcel, Recipient } from '../units/unit.ts';
+import type { ClientSubscriptions } from '../cluster/pubsub/channels.ts';
+import { Replies, type Reply } from '../redis/resp/reply.ts';
+import type { Parcel, Recipient } from '../replication/transactions/unit.ts';
 import type { Caching } from './client-caches.ts';
 import type { CommandEntry } from './command-index.ts';
 import type { KeysInFlight } from './in-flight.ts';

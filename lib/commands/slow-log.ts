@@ -3,7 +3,7 @@
  * included. What is kept of a request is cut as Redis cuts it (request-notes.ts), so the log is
  * small whatever clients send.
  */
-import type { LongWaits } from '../runtime/long-waits.ts';
+import type { LongWaits } from '../base/runtime/long-waits.ts';
 import type { Settings } from './ports.ts';
 import type { Session } from './session.ts';
 

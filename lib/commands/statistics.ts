@@ -5,7 +5,7 @@
 
 import { errorPrefix } from '../base/error-codes.ts';
 import { nothing } from '../base/later.ts';
-import type { ErrorReply } from '../protocol/reply.ts';
+import type { ErrorReply } from '../redis/resp/reply.ts';
 import { Durations } from './durations.ts';
 import { errorPrefixes } from './error-prefixes.ts';
 

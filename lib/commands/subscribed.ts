@@ -1,8 +1,8 @@
 /** What one client is subscribed to, and its end. In RESP2 such a client may say little else. */
 import { Deferred, type Later } from '../base/later.ts';
-import type { Reply } from '../protocol/reply.ts';
-import { type ClientKind, ClientSubscriptions, clientKinds } from '../pubsub/channels.ts';
-import type { Subscriber } from '../pubsub/topics.ts';
+import { type ClientKind, ClientSubscriptions, clientKinds } from '../cluster/pubsub/channels.ts';
+import type { Subscriber } from '../cluster/pubsub/topics.ts';
+import type { Reply } from '../redis/resp/reply.ts';
 import type { Call } from './command.ts';
 import type { Session } from './session.ts';
 

@@ -5,12 +5,12 @@
  */
 import { assert } from '../base/assert.ts';
 import { after, isExpected, isLater, type Later, shaped } from '../base/later.ts';
-import type { PeerRef } from '../coordinator/common/coordinator.ts';
-import { timesAnew } from '../coordinator/succession/succession.ts';
-import { ErrorReply, type Reply } from '../protocol/reply.ts';
-import type { LookUp } from '../replica/look-up.ts';
-import type { System } from '../runtime/ports.ts';
-import { notHere, type Unit } from '../units/unit.ts';
+import type { System } from '../base/runtime/ports.ts';
+import { timesAnew } from '../cluster/leadership/succession.ts';
+import { ErrorReply, type Reply } from '../redis/resp/reply.ts';
+import type { PeerRef } from '../replication/coordinator/common/coordinator.ts';
+import { notHere, type Unit } from '../replication/transactions/unit.ts';
+import type { LookUp } from '../storage/replica/look-up.ts';
 import { noOwnerOfAll, refusingApart } from './apart.ts';
 import { copiedAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';

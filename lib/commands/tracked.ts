@@ -4,12 +4,12 @@
  */
 import { own } from '../base/bytes.ts';
 import { after, type Later } from '../base/later.ts';
-import { emptyRecord, type Record, type VersionVector } from '../causal/record.ts';
-import { covered, nothingSeen } from '../causal/version-vector.ts';
-import { holdsCollection, visible } from '../causal/visible.ts';
-import type { PutRequest, UpdateResult } from '../coordinator/common/coordinator.ts';
-import type { Key } from '../units/unit.ts';
-import type { Update, Visible } from '../updates/update.ts';
+import { emptyRecord, type Record, type VersionVector } from '../model/causal/record.ts';
+import { covered, nothingSeen } from '../model/causal/version-vector.ts';
+import { holdsCollection, visible } from '../model/causal/visible.ts';
+import type { Update, Visible } from '../model/strings/update.ts';
+import type { PutRequest, UpdateResult } from '../replication/coordinator/common/coordinator.ts';
+import type { Key } from '../replication/transactions/unit.ts';
 import { type Call, wallMsOf } from './command.ts';
 import { noteWrite, notify } from './key-notes.ts';
 import { type KeyEvent, keyEvents } from './notifier.ts';

@@ -3,7 +3,7 @@
  * answered `-UNCERTAIN`, and an expiry that each owner has left to another one, because they
  * disagreed on which is the first. Their keys are not remembered: the clients drop everything.
  */
-import type { Timer } from '../runtime/ports.ts';
+import type { Timer } from '../base/runtime/ports.ts';
 import type { Ports } from './ports.ts';
 
 type UntoldPorts = Pick<Ports, 'settings' | 'system' | 'wayChanges'>;

@@ -7,11 +7,11 @@
 import { bytesOf, textOf } from '../base/byte-text.ts';
 import { RedisError } from '../base/errors.ts';
 import { nothing } from '../base/later.ts';
-import type { Hashes, Log, System } from '../runtime/ports.ts';
-import type { Catalogue } from '../users/catalogue.ts';
-import { DenialLog } from '../users/denial-log.ts';
-import { describe } from '../users/description.ts';
-import { newBypasses } from '../users/dyn-equivalents.ts';
+import type { Hashes, Log, System } from '../base/runtime/ports.ts';
+import type { Catalogue } from '../redis/acl/catalogue.ts';
+import { DenialLog } from '../redis/acl/denial-log.ts';
+import { describe } from '../redis/acl/description.ts';
+import { newBypasses } from '../redis/acl/dyn-equivalents.ts';
 import {
   applyRules,
   isUnlimited,
@@ -19,9 +19,9 @@ import {
   newRights,
   type Rights,
   type RuleTerms,
-} from '../users/rights.ts';
-import type { Selector } from '../users/selector.ts';
-import { readUsers } from '../users/user-lines.ts';
+} from '../redis/acl/rights.ts';
+import type { Selector } from '../redis/acl/selector.ts';
+import { readUsers } from '../redis/acl/user-lines.ts';
 import type { Settings } from './ports.ts';
 import type { Session } from './session.ts';
 

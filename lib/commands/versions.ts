@@ -5,10 +5,10 @@
 import { own } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
 import { after, type Later } from '../base/later.ts';
-import type { Record, Stamp, VersionVector } from '../causal/record.ts';
-import { covered } from '../causal/version-vector.ts';
-import { holdsCollection, liveSiblings, visible } from '../causal/visible.ts';
-import type { Reply } from '../protocol/reply.ts';
+import type { Record, Stamp, VersionVector } from '../model/causal/record.ts';
+import { covered } from '../model/causal/version-vector.ts';
+import { holdsCollection, liveSiblings, visible } from '../model/causal/visible.ts';
+import type { Reply } from '../redis/resp/reply.ts';
 import { argument, firstKey } from './arguments.ts';
 import { type Call, type Handler, wallMsOf } from './command.ts';
 import { readEach } from './fan-out.ts';

@@ -8,9 +8,9 @@
  */
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { RedisError } from '../base/errors.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import { slotCount, slotOf } from '../ring/slots.ts';
-import type { Key } from '../units/unit.ts';
+import { slotCount, slotOf } from '../model/ring/slots.ts';
+import type { Coordinator } from '../replication/coordinator/common/coordinator.ts';
+import type { Key } from '../replication/transactions/unit.ts';
 
 export const writtenKeysMax = 1000;
 /** For more keys their slots are asked about first: that takes two messages to each member. */

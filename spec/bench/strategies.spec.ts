@@ -9,8 +9,8 @@ import {
   efficiencyOf,
   positionsCount,
 } from '../../bench/strategies.ts';
-import { firstLayout } from '../../lib/ring/claim.ts';
-import { alike } from '../ring/arbitraries.ts';
+import { firstLayout } from '../../lib/model/ring/claim.ts';
+import { alike } from '../model/ring/arbitraries.ts';
 import { stream } from '../sim/seeded-random.ts';
 
 const eighth = positionsCount / 8;

@@ -11,7 +11,7 @@ import {
   isWord,
   Options,
 } from '../../lib/commands/arguments.ts';
-import { parseInteger } from '../../lib/updates/integers.ts';
+import { parseInteger } from '../../lib/model/strings/integers.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const nowMs = 1_767_225_600_000;

@@ -5,7 +5,7 @@ import { blocking } from '../../lib/commands/blocking.ts';
 import type { Call } from '../../lib/commands/command.ts';
 import { Session } from '../../lib/commands/session.ts';
 import { Statistics } from '../../lib/commands/statistics.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { ManualTime } from '../support/manual-time.ts';
 
 const ways: readonly (readonly [string, (client: Session) => void])[] = [

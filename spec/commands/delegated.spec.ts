@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { wireText } from '../../lib/base/error-codes.ts';
 import { RedisError } from '../../lib/base/errors.ts';
 import type { Session } from '../../lib/commands/session.ts';
-import { sha1 } from '../../lib/lua/sha1.ts';
+import { sha1 } from '../../lib/redis/lua/sha1.ts';
 import { Frame } from '../support/fake-ports.ts';
 
 /** Two nodes of one ring. Keys whose name begins with p are coordinated by the peer. */

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { RedisError } from '../../lib/base/errors.ts';
 import { after } from '../../lib/base/later.ts';
 import { largeRequestArguments } from '../../lib/commands/dispatch.ts';
-import type { Coordinator } from '../../lib/coordinator/common/coordinator.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
+import type { Coordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
 import { Frame, plain } from '../support/fake-ports.ts';
 
 const count = 2 * largeRequestArguments + 100;

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { Deferred, isLater, type Later, nothing, outcomeOf } from '../../lib/base/later.ts';
 import { type AccessPath, KeysInFlight } from '../../lib/commands/in-flight.ts';
 import type { Session } from '../../lib/commands/session.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../support/fake-ports.ts';
 
 function words(line: string): Buffer[] {

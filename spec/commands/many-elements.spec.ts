@@ -4,11 +4,11 @@ import { longMin } from '../../lib/base/long-turns.ts';
 import type { Call } from '../../lib/commands/command.ts';
 import { copiedMax, cratedMax, storeElements } from '../../lib/commands/elements.ts';
 import { setEvent } from '../../lib/commands/notifier.ts';
-import { Coordination } from '../../lib/node/coordination.ts';
-import { PairsReply, type Reply } from '../../lib/protocol/reply.ts';
-import { encodeReply, readReply } from '../../lib/protocol/reply-codec.ts';
-import { OutputPages, ReplyWriter } from '../../lib/protocol/resp-writer.ts';
-import { dumped } from '../../lib/rdb/dump.ts';
+import { dumped } from '../../lib/redis/rdb/dump.ts';
+import { PairsReply, type Reply } from '../../lib/redis/resp/reply.ts';
+import { encodeReply, readReply } from '../../lib/redis/resp/reply-codec.ts';
+import { OutputPages, ReplyWriter } from '../../lib/redis/resp/resp-writer.ts';
+import { Coordination } from '../../lib/server/node/coordination.ts';
 import { SimRing } from '../sim/sim-ring.ts';
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at}`);

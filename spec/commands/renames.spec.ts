@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ConfigError } from '../../lib/config/config.ts';
+import { ConfigError } from '../../lib/server/config/config.ts';
 import { Frame } from '../support/fake-ports.ts';
 
 describe('rename-command', () => {

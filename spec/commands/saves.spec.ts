@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { nothing } from '../../lib/base/later.ts';
 import { decodeSaveRecord } from '../../lib/commands/save-record.ts';
 import { Saves } from '../../lib/commands/saves.ts';
-import { DumpFileWriter } from '../../lib/rdb/dump-file.ts';
+import { DumpFileWriter } from '../../lib/redis/rdb/dump-file.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 import { Frame } from '../support/fake-ports.ts';
 import { ManualTime } from '../support/manual-time.ts';

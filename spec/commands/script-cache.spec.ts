@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { evaluatedMax, ScriptCache } from '../../lib/commands/script-cache.ts';
-import { sha1 } from '../../lib/lua/sha1.ts';
+import { sha1 } from '../../lib/redis/lua/sha1.ts';
 
 describe('the scripts that a node knows', () => {
   const source = Buffer.from('return 1');

@@ -1,8 +1,8 @@
 /** What every `Storage` must do, and what a `Store` does over each of them. */
 import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
-import type { System } from '../../lib/runtime/ports.ts';
-import type { Cursor, Put, RowChange, Storage } from '../../lib/storage/storage.ts';
+import type { System } from '../../lib/base/runtime/ports.ts';
+import type { Cursor, Put, RowChange, Storage } from '../../lib/storage/engine/storage.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 
 export interface StorageRig {

@@ -1,11 +1,11 @@
 /** What a `Store` does over every `Storage` that is not damaged. */
 import { expect } from 'chai';
 import { after, type Deferred } from '../../lib/base/later.ts';
-import type { System } from '../../lib/runtime/ports.ts';
-import type { Change } from '../../lib/storage/batch-row.ts';
-import { agendaKey, dataKey, metaKey } from '../../lib/storage/keys.ts';
-import { bodyEnd, bodyStart, sealRow } from '../../lib/storage/row.ts';
-import { Store, type StoreOptions } from '../../lib/storage/store.ts';
+import type { System } from '../../lib/base/runtime/ports.ts';
+import type { Change } from '../../lib/storage/engine/batch-row.ts';
+import { agendaKey, dataKey, metaKey } from '../../lib/storage/engine/keys.ts';
+import { bodyEnd, bodyStart, sealRow } from '../../lib/storage/engine/row.ts';
+import { Store, type StoreOptions } from '../../lib/storage/engine/store.ts';
 import { codeOf, type StorageRig } from './storage-contract.ts';
 
 export const storeOptions: StoreOptions = {

@@ -3,16 +3,19 @@ import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Deferred } from '../../lib/base/later.ts';
-import { type Frame, FrameReader, FrameWriter } from '../../lib/protocol/peer-frames.ts';
-import { pause, type System } from '../../lib/runtime/ports.ts';
+import { pause, type System } from '../../lib/base/runtime/ports.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
   handshakeVersion,
-} from '../../lib/transport/handshake.ts';
-import { PeerTransport, type PeerTransportOptions } from '../../lib/transport/peer-transport.ts';
-import type { Listener, Socket, Sockets } from '../../lib/transport/sockets.ts';
-import { type PeerAddress, PeerError, type PeerId } from '../../lib/transport/transport.ts';
+} from '../../lib/cluster/transport/handshake.ts';
+import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
+import {
+  PeerTransport,
+  type PeerTransportOptions,
+} from '../../lib/cluster/transport/peer-transport.ts';
+import type { Listener, Socket, Sockets } from '../../lib/cluster/transport/sockets.ts';
+import { type PeerAddress, PeerError, type PeerId } from '../../lib/cluster/transport/transport.ts';
 import { LogBook } from '../support/logs.ts';
 
 export interface Machine {

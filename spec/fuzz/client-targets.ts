@@ -1,8 +1,8 @@
 /** What clients send, and strangers before they are known. */
 import { RedisError } from '../../lib/base/errors.ts';
-import { contextCodec } from '../../lib/causal/context.ts';
-import { splitInline } from '../../lib/protocol/inline.ts';
-import { ProtocolError, type Request, RequestReader } from '../../lib/protocol/resp-reader.ts';
+import { contextCodec } from '../../lib/model/causal/context.ts';
+import { splitInline } from '../../lib/redis/resp/inline.ts';
+import { ProtocolError, type Request, RequestReader } from '../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../support/raw-client.ts';
 import { hashes, many, ringKey, vectors } from './samples.ts';
 import { type Streamed, sealed, streamOf, type Target } from './target.ts';

@@ -1,9 +1,11 @@
 /** What a node finds on its own disk. Rows are read only if their checksum holds. */
 import { StoreError } from '../../lib/base/errors.ts';
-import { decodeIdentity, encodeIdentity, IdentityError } from '../../lib/membership/identity.ts';
-import { FlushStamps } from '../../lib/records/flush-stamps.ts';
-import { readStored, type StoredRecord, sealStored } from '../../lib/records/stored-record.ts';
-import { decodeBatchRow, encodeBatchRow } from '../../lib/storage/batch-row.ts';
+import {
+  decodeIdentity,
+  encodeIdentity,
+  IdentityError,
+} from '../../lib/cluster/membership/identity.ts';
+import { decodeBatchRow, encodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import {
   agendaKey,
   batchKey,
@@ -12,9 +14,15 @@ import {
   parseAgendaKey,
   parseDataKey,
   parseHintKey,
-} from '../../lib/storage/keys.ts';
-import { isSound } from '../../lib/storage/row.ts';
-import { memberId } from '../ring/arbitraries.ts';
+} from '../../lib/storage/engine/keys.ts';
+import { isSound } from '../../lib/storage/engine/row.ts';
+import { FlushStamps } from '../../lib/storage/records/flush-stamps.ts';
+import {
+  readStored,
+  type StoredRecord,
+  sealStored,
+} from '../../lib/storage/records/stored-record.ts';
+import { memberId } from '../model/ring/arbitraries.ts';
 import { hashes, many, placeOf, records, ringKey } from './samples.ts';
 import { codec, sealed, type Target } from './target.ts';
 

@@ -8,8 +8,8 @@ import {
   encodeNews,
   encodeRumour,
   type Message,
-} from '../../lib/gossip/gossip-messages.ts';
-import { decodeEntry, type Entry, encodeEntry } from '../../lib/gossip/member-entry.ts';
+} from '../../lib/cluster/gossip/gossip-messages.ts';
+import { decodeEntry, type Entry, encodeEntry } from '../../lib/cluster/gossip/member-entry.ts';
 import {
   type BallotAnswer,
   type BallotRequest,
@@ -20,14 +20,14 @@ import {
   encodeAnswer,
   encodeRequest,
   encodeState,
-} from '../../lib/membership/ballot-messages.ts';
+} from '../../lib/cluster/membership/ballot-messages.ts';
 import {
   decodeDiscoveryReply,
   decodeDiscoveryRequest,
   encodeDiscoveryReply,
   encodeDiscoveryRequest,
-} from '../../lib/membership/discovery-messages.ts';
-import { IdentityError } from '../../lib/membership/identity.ts';
+} from '../../lib/cluster/membership/discovery-messages.ts';
+import { IdentityError } from '../../lib/cluster/membership/identity.ts';
 import {
   decodeIntroduction,
   decodeJoin,
@@ -35,16 +35,16 @@ import {
   encodeIntroduction,
   encodeJoin,
   encodeOffer,
-} from '../../lib/membership/introduction.ts';
-import { decodeRing, encodeRing, type RingTable } from '../../lib/membership/ring-table.ts';
-import { decodeLayout, encodeLayout } from '../../lib/ring/layout.ts';
+} from '../../lib/cluster/membership/introduction.ts';
+import { decodeRing, encodeRing, type RingTable } from '../../lib/cluster/membership/ring-table.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
   type Party,
   type Step,
-} from '../../lib/transport/handshake.ts';
-import { memberId } from '../ring/arbitraries.ts';
+} from '../../lib/cluster/transport/handshake.ts';
+import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
+import { memberId } from '../model/ring/arbitraries.ts';
 import { facts, hashes, layoutOf, many, membersOf, ringKey } from './samples.ts';
 import { codec, sealed, type Target } from './target.ts';
 

@@ -1,13 +1,13 @@
 /**
  * A member of a small ring against damaged requests of another one. It may refuse them by the errors
- * that a peer is told (`transport/served-link.ts`); any other ends the process.
+ * that a peer is told (`cluster/transport/served-link.ts`); any other ends the process.
  */
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { outcomeOf } from '../../lib/base/later.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
-import type { Handler } from '../../lib/transport/transport.ts';
-import { idOf, SmallWorld } from '../coordinator/small-world.ts';
+import type { Handler } from '../../lib/cluster/transport/transport.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { idOf, SmallWorld } from '../replication/coordinator/small-world.ts';
 import { stream } from '../sim/seeded-random.ts';
 import { inputOf } from './inputs.ts';
 import { peerTargets } from './peer-targets.ts';

@@ -1,11 +1,32 @@
 /** What members send each other about keys and records. */
+
+import { CodecError } from '../../lib/base/byte-reader.ts';
+import { ByteWriter } from '../../lib/base/byte-writer.ts';
+import { emptyBytes } from '../../lib/base/bytes.ts';
+import { RedisError, StoreError } from '../../lib/base/errors.ts';
+import { Pings } from '../../lib/cluster/leadership/pings.ts';
+import { RingClock } from '../../lib/cluster/membership/ring-clock.ts';
+import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
+import { decodeBatch, encodeBatch } from '../../lib/commands/delegated.ts';
+import { decodeRecord, recordBytes, writeRecord } from '../../lib/model/causal/record-codec.ts';
+import { encodeEndpoint } from '../../lib/model/ring/client-endpoint.ts';
+import { SlotSet } from '../../lib/model/ring/slot-set.ts';
+import { decodeUpdate, updateBytes, writeUpdate } from '../../lib/model/strings/update-codec.ts';
+import {
+  ErrorReply,
+  MapReply,
+  type Reply,
+  SetReply,
+  SimpleString,
+} from '../../lib/redis/resp/reply.ts';
+import { decodeReply, encodeReply } from '../../lib/redis/resp/reply-codec.ts';
 import {
   decodeCondemned,
   decodeLeafHashes,
   deeds,
   encodeCondemned,
   encodeLeafHashes,
-} from '../../lib/antientropy/reaping-messages.ts';
+} from '../../lib/replication/antientropy/reaping-messages.ts';
 import {
   addLarge,
   addOffer,
@@ -21,14 +42,8 @@ import {
   encodeStretch,
   encodeStretchRequest,
   type OfferedRecord,
-} from '../../lib/antientropy/sync-messages.ts';
-import { CodecError } from '../../lib/base/byte-reader.ts';
-import { ByteWriter } from '../../lib/base/byte-writer.ts';
-import { emptyBytes } from '../../lib/base/bytes.ts';
-import { RedisError, StoreError } from '../../lib/base/errors.ts';
-import { decodeRecord, recordBytes, writeRecord } from '../../lib/causal/record-codec.ts';
-import { decodeBatch, encodeBatch } from '../../lib/commands/delegated.ts';
-import type { UpdateResult } from '../../lib/coordinator/common/coordinator.ts';
+} from '../../lib/replication/antientropy/sync-messages.ts';
+import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
 import {
   addReplicate,
   decodeHeld,
@@ -39,7 +54,7 @@ import {
   encodeHint,
   encodeReplicate,
   type ReplicateRequest,
-} from '../../lib/coordinator/common/replicate-messages.ts';
+} from '../../lib/replication/coordinator/common/replicate-messages.ts';
 import {
   type Comparison,
   decodeComparisons,
@@ -49,15 +64,14 @@ import {
   encodeReadAnswer,
   type ReadAnswer,
   writeComparison,
-} from '../../lib/coordinator/reads/read-messages.ts';
-import { decodeFlush, encodeFlush } from '../../lib/coordinator/ring-flush.ts';
+} from '../../lib/replication/coordinator/reads/read-messages.ts';
+import { decodeFlush, encodeFlush } from '../../lib/replication/coordinator/ring-flush.ts';
 import {
   decodeScan,
   decodePage as decodeScanPage,
   encodeScan,
   encodePage as encodeScanPage,
-} from '../../lib/coordinator/ring-scan.ts';
-import { Pings } from '../../lib/coordinator/succession/pings.ts';
+} from '../../lib/replication/coordinator/ring-scan.ts';
 import {
   decodeForward,
   decodeUpdateResult,
@@ -66,28 +80,15 @@ import {
   encodeUpdateResult,
   encodeVersionVector,
   type Forwarded,
-} from '../../lib/coordinator/writes/forward-messages.ts';
+} from '../../lib/replication/coordinator/writes/forward-messages.ts';
 import {
   decodePage,
   decodeTransfer,
   encodePage,
   encodeTransfer,
-} from '../../lib/handoff/transfer-messages.ts';
-import { RingClock } from '../../lib/membership/ring-clock.ts';
-import { type Frame, FrameReader, FrameWriter } from '../../lib/protocol/peer-frames.ts';
-import {
-  ErrorReply,
-  MapReply,
-  type Reply,
-  SetReply,
-  SimpleString,
-} from '../../lib/protocol/reply.ts';
-import { decodeReply, encodeReply } from '../../lib/protocol/reply-codec.ts';
-import { FlushStamps } from '../../lib/records/flush-stamps.ts';
-import type { Replica } from '../../lib/replica/replica.ts';
-import { encodeEndpoint } from '../../lib/ring/client-endpoint.ts';
-import { SlotSet } from '../../lib/ring/slot-set.ts';
-import { decodeUpdate, updateBytes, writeUpdate } from '../../lib/updates/update-codec.ts';
+} from '../../lib/replication/handoff/transfer-messages.ts';
+import { FlushStamps } from '../../lib/storage/records/flush-stamps.ts';
+import type { Replica } from '../../lib/storage/replica/replica.ts';
 import { clock, many, placeOf, recordOf, records, updates, vectorOf, vectors } from './samples.ts';
 import { codec, type Streamed, streamOf, type Target } from './target.ts';
 

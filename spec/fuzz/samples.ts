@@ -1,16 +1,16 @@
 /** Values that are sent and stored, for the corpora. */
 import fc from 'fast-check';
-import type { Record, VersionVector } from '../../lib/causal/record.ts';
-import { siblingKind } from '../../lib/causal/record.ts';
-import type { Member } from '../../lib/gossip/member.ts';
-import type { MemberFacts } from '../../lib/gossip/member-facts.ts';
-import { Locator, type Place } from '../../lib/records/place.ts';
-import { firstLayout } from '../../lib/ring/claim.ts';
-import type { Layout } from '../../lib/ring/layout.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
-import type { Update } from '../../lib/updates/update.ts';
-import { anyRecord, anyVector } from '../causal/arbitraries.ts';
-import { alike, memberId } from '../ring/arbitraries.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import type { Member } from '../../lib/cluster/gossip/member.ts';
+import type { MemberFacts } from '../../lib/cluster/gossip/member-facts.ts';
+import type { Record, VersionVector } from '../../lib/model/causal/record.ts';
+import { siblingKind } from '../../lib/model/causal/record.ts';
+import { firstLayout } from '../../lib/model/ring/claim.ts';
+import type { Layout } from '../../lib/model/ring/layout.ts';
+import type { Update } from '../../lib/model/strings/update.ts';
+import { Locator, type Place } from '../../lib/storage/records/place.ts';
+import { anyRecord, anyVector } from '../model/causal/arbitraries.ts';
+import { alike, memberId } from '../model/ring/arbitraries.ts';
 import { silentLog } from '../support/logs.ts';
 
 export const { clock, hashes } = realSystem(silentLog);

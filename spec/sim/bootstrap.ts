@@ -3,7 +3,7 @@
  * network partitions and power cuts. Invariant: at most one ring is ever created, and all nodes
  * join it once the faults end.
  */
-import { World } from '../membership/sites.ts';
+import { World } from '../cluster/membership/sites.ts';
 import type { Outcome } from './simulate.ts';
 import { Trace } from './trace.ts';
 

@@ -1,7 +1,7 @@
 /** Clients that keep what they have read, while news between nodes is lost. */
 import { expect } from 'chai';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
-import { pubsubKinds } from '../../lib/pubsub/peer-kinds.ts';
+import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** The client is at node 0. Each way changes the key at `owner` so that no news of it arrives. */

@@ -6,16 +6,16 @@
  * keeps.
  */
 import { Deferred } from '../../lib/base/later.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
-import { membershipKinds } from '../../lib/membership/peer-kinds.ts';
-import type { Timers } from '../../lib/runtime/ports.ts';
+import type { Timers } from '../../lib/base/runtime/ports.ts';
+import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
   type Handler,
   type PeerAddress,
   PeerError,
   type PeerId,
   type Transport,
-} from '../../lib/transport/transport.ts';
+} from '../../lib/cluster/transport/transport.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** Probabilities, and how long what is late may be late. */

@@ -3,8 +3,9 @@
  * each node, and remembers the contexts that it was given. What comes of an operation is judged the
  * moment it is answered (judge.ts); here is only which client asks what, when, and how it ended.
  */
-import type { VersionVector } from '../../lib/causal/record.ts';
-import type { Timer } from '../../lib/runtime/ports.ts';
+
+import type { Timer } from '../../lib/base/runtime/ports.ts';
+import type { VersionVector } from '../../lib/model/causal/record.ts';
 import { vectorOf } from './context-text.ts';
 import { Judge } from './judge.ts';
 import type { Issued } from './ledger.ts';

@@ -1,6 +1,6 @@
 /** Collections that outgrow `cache-bytes` together, on a single node and on a ring. */
 import { expect } from 'chai';
-import { CollectionReading } from '../../lib/replica/collections/collection-reading.ts';
+import { CollectionReading } from '../../lib/storage/replica/collections/collection-reading.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

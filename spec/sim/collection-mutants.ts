@@ -8,7 +8,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/units/key-elements.ts',
+        file: 'lib/replication/transactions/key-elements.ts',
         find: '{ vv: including(draft.vv, dot), siblings: [] }',
         replace: '{ vv: [], siblings: [] }',
       },
@@ -20,7 +20,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/coordinator/common/update-core.ts',
+        file: 'lib/replication/coordinator/common/update-core.ts',
         find: 'return elements.length === 0 ? vv : join(vv, elements);',
         replace: 'return vv;',
       },
@@ -32,7 +32,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'linear',
     edits: [
       {
-        file: 'lib/coordinator/reads/element-reads.ts',
+        file: 'lib/replication/coordinator/reads/element-reads.ts',
         find: 'if (needed <= 0) return true;',
         replace: 'if (needed >= 0) return true;',
       },
@@ -44,7 +44,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/node/command-ports.ts',
+        file: 'lib/server/node/command-ports.ts',
         find: 'const unit = (one: Unit): void => one.revive(db, key);',
         replace: 'const unit = (_one: Unit): void => undefined;',
       },
@@ -56,7 +56,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/replica/row-changes.ts',
+        file: 'lib/storage/replica/row-changes.ts',
         find: 'this.#issuers = { actors, clock };',
         replace: 'this.#issuers = { actors: new ElementActors(actors), clock };',
       },
@@ -68,7 +68,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'sessions',
     edits: [
       {
-        file: 'lib/units/key-elements.ts',
+        file: 'lib/replication/transactions/key-elements.ts',
         find: 'this.#isOver() ? join(known, elements) : known;',
         replace: 'known;',
       },
@@ -80,7 +80,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'sessions',
     edits: [
       {
-        file: 'lib/units/key-elements.ts',
+        file: 'lib/replication/transactions/key-elements.ts',
         find: '    const dot = this.#head.issue(vv);\n',
         replace:
           '    const dot = this.#head.issue(vv);\n' +
@@ -94,7 +94,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/replica/dead-elements.ts',
+        file: 'lib/storage/replica/dead-elements.ts',
         find: "if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';",
         replace: "if (head !== undefined) return 'empty';",
       },
@@ -106,7 +106,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/replica/collections/collection.ts',
+        file: 'lib/storage/replica/collections/collection.ts',
         find: '    const value = row && this.#valueIn(row);\n',
         replace:
           '    const isOld = row && versionVectorIn(row).every((dot) => covered(this.seen, dot));\n' +
@@ -121,7 +121,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'amnesia',
     edits: [
       {
-        file: 'lib/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-rule.ts',
         find: '    return { actor: this.#actors.epoch, mine: noActors };',
         replace: '    return { actor: 7, mine: noActors };',
       },
@@ -133,12 +133,12 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'amnesia',
     edits: [
       {
-        file: 'lib/coordinator/reads/element-reads.ts',
+        file: 'lib/replication/coordinator/reads/element-reads.ts',
         find: 'const isDoubtful = damage.isPossible &&',
         replace: 'const isDoubtful = false &&',
       },
       {
-        file: 'lib/replica/replica.ts',
+        file: 'lib/storage/replica/replica.ts',
         find: 'damaged: () => this.actors.renew(),',
         replace: 'damaged: () => undefined,',
       },
@@ -150,7 +150,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/units/reconciling.ts',
+        file: 'lib/replication/transactions/reconciling.ts',
         find: '    if (visible(others, nowMs) !== undefined) return others;\n',
         replace: '',
       },
@@ -162,7 +162,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/units/reconciling.ts',
+        file: 'lib/replication/transactions/reconciling.ts',
         find: 'if (kind === 0 || compareVersions(',
         replace: 'if (kind >= 0 || compareVersions(',
       },
@@ -174,7 +174,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/units/emptied-keys.ts',
+        file: 'lib/replication/transactions/emptied-keys.ts',
         find: 'if (owners === undefined) return true;',
         replace: 'if (owners === undefined || count > 0) return true;',
       },
@@ -186,7 +186,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/records/record-hash.ts',
+        file: 'lib/storage/records/record-hash.ts',
         find: 'if (!isCrate(storageKey)) return 0;',
         replace: 'if (at > 0) return 0;',
       },
@@ -198,7 +198,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/units/quorum-drafts.ts',
+        file: 'lib/replication/transactions/quorum-drafts.ts',
         find: 'if (this.#isBehind(place, record))',
         replace: 'if (this.#isBehind(place, record) && r < 0)',
       },

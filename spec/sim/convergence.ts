@@ -7,9 +7,9 @@
  *   I5   nothing that an acknowledged delete has seen lives
  *   I17  every node answers the same
  */
-import { emptyRecord, type Record } from '../../lib/causal/record.ts';
-import { covered } from '../../lib/causal/version-vector.ts';
-import { withoutFlushed } from '../../lib/causal/visible.ts';
+import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
+import { covered } from '../../lib/model/causal/version-vector.ts';
+import { withoutFlushed } from '../../lib/model/causal/visible.ts';
 import type { Clients } from './clients.ts';
 import { contentOf, dotName } from './dots.ts';
 import { isOverlaid } from './overlaid.ts';

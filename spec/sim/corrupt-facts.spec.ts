@@ -1,6 +1,6 @@
 /** One corrupt row among the facts of a node, or among its libraries. */
 import { expect } from 'chai';
-import { bodyStart } from '../../lib/storage/row.ts';
+import { bodyStart } from '../../lib/storage/engine/row.ts';
 import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 

@@ -4,7 +4,7 @@
  * forgotten. A process is killed first, so that it finds the damage when it starts. What a node is,
  * and what it has promised, is spared: no other node could tell it.
  */
-import { emptyRecord } from '../../lib/causal/record.ts';
+import { emptyRecord } from '../../lib/model/causal/record.ts';
 import type { Clients } from './clients.ts';
 import { clientKey } from './ledger.ts';
 import type { Referee } from './running.ts';

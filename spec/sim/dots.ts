@@ -8,8 +8,8 @@
  * Where a coordinator died before that, its claims stay unknown, and what only they could explain
  * is let pass.
  */
-import type { Dot, Sibling, Stamp, VersionVector } from '../../lib/causal/record.ts';
-import { covered } from '../../lib/causal/version-vector.ts';
+import type { Dot, Sibling, Stamp, VersionVector } from '../../lib/model/causal/record.ts';
+import { covered } from '../../lib/model/causal/version-vector.ts';
 
 export interface KnownWrite {
   readonly dot: Dot;

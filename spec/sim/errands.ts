@@ -2,9 +2,10 @@
  * What runs have in common whose clients go about their errands while a ring of three has trouble,
  * and which are judged once it has healed (carts.ts, transfers.ts).
  */
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
-import type { Random } from '../../lib/runtime/ports.ts';
+
+import type { Random } from '../../lib/base/runtime/ports.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { loseRows } from './lost-rows.ts';
 import type { Status } from './people.ts';
 import { describe } from './requests.ts';

@@ -10,8 +10,8 @@ import {
   type Sibling,
   siblingKind,
   type VersionVector,
-} from '../../lib/causal/record.ts';
-import { covered, join } from '../../lib/causal/version-vector.ts';
+} from '../../lib/model/causal/record.ts';
+import { covered, join } from '../../lib/model/causal/version-vector.ts';
 import type { Copies } from './copies.ts';
 import { dotName, type KeyHistory } from './dots.ts';
 import type { Ledger } from './ledger.ts';

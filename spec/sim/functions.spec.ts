@@ -1,6 +1,6 @@
 /** Function libraries when every node has started anew. */
 import { expect } from 'chai';
-import { families, metaKey } from '../../lib/storage/keys.ts';
+import { families, metaKey } from '../../lib/storage/engine/keys.ts';
 import { SimRing } from './sim-ring.ts';
 import type { SimStorage } from './sim-storage.ts';
 

@@ -1,7 +1,7 @@
 /** Every command on data in a ring of seven, where most keys have no owner in common. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { splitInline } from '../../lib/protocol/inline.ts';
+import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { allThatIsThere, grammarDialogue, oneOfEachType } from '../wire/by-grammar.ts';
 import type { SimConnection } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

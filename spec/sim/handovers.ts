@@ -4,7 +4,7 @@
  *
  *   I1   a hint goes once its target has it, or all owners of the key in a layout of the holder
  */
-import type { Record } from '../../lib/causal/record.ts';
+import type { Record } from '../../lib/model/causal/record.ts';
 import type { Clients } from './clients.ts';
 import { clientKey, targetOf } from './ledger.ts';
 import type { Referee } from './running.ts';

@@ -11,7 +11,7 @@
  *   watch  no two exchanges begin from the same value, in a healthy ring
  *   scan   what was there throughout is in every complete scan, and nothing is in it twice
  */
-import { covered } from '../../lib/causal/version-vector.ts';
+import { covered } from '../../lib/model/causal/version-vector.ts';
 import { operationsIn } from './dots.ts';
 import { OrderJudge } from './order.ts';
 import { isOverlaid } from './overlaid.ts';

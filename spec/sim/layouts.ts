@@ -7,13 +7,17 @@
  * It knows whose each partition is at any moment, so that the other judges need not ask the nodes.
  */
 import { mapKey } from '../../lib/base/bytes.ts';
-import { decodeState } from '../../lib/membership/ballot-messages.ts';
-import { decodeGeneration, type Generation, ringNames } from '../../lib/membership/ring-rows.ts';
-import { encodeLayout, type Layout } from '../../lib/ring/layout.ts';
-import { partitionOf, slotOf } from '../../lib/ring/slots.ts';
-import { families, metaKey } from '../../lib/storage/keys.ts';
-import { bodyEnd, bodyStart } from '../../lib/storage/row.ts';
-import type { RowChange } from '../../lib/storage/storage.ts';
+import { decodeState } from '../../lib/cluster/membership/ballot-messages.ts';
+import {
+  decodeGeneration,
+  type Generation,
+  ringNames,
+} from '../../lib/cluster/membership/ring-rows.ts';
+import { encodeLayout, type Layout } from '../../lib/model/ring/layout.ts';
+import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
+import { families, metaKey } from '../../lib/storage/engine/keys.ts';
+import { bodyEnd, bodyStart } from '../../lib/storage/engine/row.ts';
+import type { RowChange } from '../../lib/storage/engine/storage.ts';
 import type { SimRing } from './sim-ring.ts';
 
 const ringRows: readonly string[] = ringNames.map((name) => mapKey(metaKey(name)));

@@ -19,14 +19,14 @@ import {
   type Stamp,
   siblingKind,
   type VersionVector,
-} from '../../lib/causal/record.ts';
-import { covered, including, join } from '../../lib/causal/version-vector.ts';
-import { FlushStamps, flushMetaName } from '../../lib/records/flush-stamps.ts';
-import { readStored, type StoredRecord } from '../../lib/records/stored-record.ts';
-import { decodeBatchRow } from '../../lib/storage/batch-row.ts';
-import { families, metaKey, parseDataKey } from '../../lib/storage/keys.ts';
-import { bodyEnd, bodyStart, isSound } from '../../lib/storage/row.ts';
-import type { RowChange } from '../../lib/storage/storage.ts';
+} from '../../lib/model/causal/record.ts';
+import { covered, including, join } from '../../lib/model/causal/version-vector.ts';
+import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
+import { families, metaKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
+import { bodyEnd, bodyStart, isSound } from '../../lib/storage/engine/row.ts';
+import type { RowChange } from '../../lib/storage/engine/storage.ts';
+import { FlushStamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
+import { readStored, type StoredRecord } from '../../lib/storage/records/stored-record.ts';
 import { contentOf, dotName, KeyHistory, type KnownWrite } from './dots.ts';
 import type { SimStorage } from './sim-storage.ts';
 

@@ -23,7 +23,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/units/ring-units.ts',
+        file: 'lib/replication/transactions/ring-units.ts',
         find: '    const { loan, giveBack } = await this.#take(places, life);\n',
         replace:
           '    const { loan, giveBack } = await this.#take(places, life);\n    loan.giveBack();\n',
@@ -36,7 +36,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/coordinator/common/routes.ts',
+        file: 'lib/replication/coordinator/common/routes.ts',
         find: 'return ring.coordinatorOf(slot) === ring.self;',
         replace: 'return ring.isOwner(slot);',
       },
@@ -48,7 +48,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-restarts',
     edits: [
       {
-        file: 'lib/coordinator/succession/succession.ts',
+        file: 'lib/cluster/leadership/succession.ts',
         find: '      await this.#givingWay.to(from, termIn(body));',
         replace: '      this.#givingWay.enter(from, termIn(body));',
       },
@@ -60,7 +60,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-clocks',
     edits: [
       {
-        file: 'lib/membership/ring-clock.ts',
+        file: 'lib/cluster/membership/ring-clock.ts',
         find: 'if (this.#aheadMs === undefined) return this.own.wallMs();',
         replace: 'if (this.#aheadMs !== -1) return this.own.wallMs();',
       },
@@ -72,7 +72,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-pauses',
     edits: [
       {
-        file: 'lib/coordinator/succession/ring-view.ts',
+        file: 'lib/cluster/leadership/ring-view.ts',
         find: '? this.#ports.takesWrites() : !this.isDown(member);',
         replace: "? this.#ports.takesWrites() : this.verdict(member) === 'up';",
       },
@@ -84,7 +84,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-crowd',
     edits: [
       {
-        file: 'lib/coordinator/reads/digest-reads.ts',
+        file: 'lib/replication/coordinator/reads/digest-reads.ts',
         find: 'if (isHeld || !look.mustBeHeld) settle();',
         replace: 'if (isHeld || look.mustBeHeld) settle();',
       },
@@ -96,7 +96,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-crowd',
     edits: [
       {
-        file: 'lib/replica/draft.ts',
+        file: 'lib/storage/replica/draft.ts',
         find: 'return !this.#isHeld && !this.isChanged;',
         replace: 'return !this.#isHeld && this.isChanged;',
       },

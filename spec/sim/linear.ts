@@ -3,7 +3,7 @@
  * Redis could have said it.
  */
 import { Deferred } from '../../lib/base/later.ts';
-import { DoubleReply } from '../../lib/protocol/reply.ts';
+import { DoubleReply } from '../../lib/redis/resp/reply.ts';
 import { judge, textOf } from '../linearizability/checker.ts';
 import { lineOf, type Reply } from '../linearizability/history.ts';
 import { type Connection, Recorder } from '../linearizability/recorder.ts';

@@ -2,7 +2,7 @@
  * Takes records from the disk of a node whose process is down, or damages them. Each of them lies
  * at another node too, so no more is destroyed than a ring promises to survive.
  */
-import { recordIn } from '../../lib/records/stored-record.ts';
+import { recordIn } from '../../lib/storage/records/stored-record.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 

@@ -32,14 +32,20 @@ export const mutants: readonly Mutant[] = [
     why: 'a founding member forgets the proposer of its ring when it restarts',
     only: 'bootstrap',
     edits: [
-      { file: 'lib/membership/founding.ts', find: "addressesOf(joining ?? '')", replace: '[]' },
+      {
+        file: 'lib/cluster/membership/founding.ts',
+        find: "addressesOf(joining ?? '')",
+        replace: '[]',
+      },
     ],
   },
   {
     name: 'V2',
     why: 'the epoch is not renewed when a commit fails',
     only: 'small',
-    edits: [{ file: 'lib/replica/replica.ts', find: '    this.actors.renew();\n', replace: '' }],
+    edits: [
+      { file: 'lib/storage/replica/replica.ts', find: '    this.actors.renew();\n', replace: '' },
+    ],
   },
   {
     name: 'DB1',
@@ -47,7 +53,7 @@ export const mutants: readonly Mutant[] = [
     only: 'databases',
     edits: [
       {
-        file: 'lib/coordinator/succession/pings.ts',
+        file: 'lib/cluster/leadership/pings.ts',
         find: '    this.#options.databases.raiseTo(flushStamps.length);\n',
         replace: '',
       },
@@ -59,7 +65,7 @@ export const mutants: readonly Mutant[] = [
     only: 'databases',
     edits: [
       {
-        file: 'lib/records/flush-stamps.ts',
+        file: 'lib/storage/records/flush-stamps.ts',
         find: 'Math.max(this.#stamps.length, other.#stamps.length)',
         replace: 'this.#stamps.length',
       },
@@ -71,7 +77,7 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     edits: [
       {
-        file: 'lib/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-rule.ts',
         find: '    this.#random = random;\n    this.#newest = this.#draw();',
         replace: '    this.#random = random;\n    this.#newest = 1;',
       },
@@ -83,14 +89,18 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     runs: 4000,
     edits: [
-      { file: 'lib/storage/first-open.ts', find: '    await removeMarker(files);\n', replace: '' },
       {
-        file: 'lib/storage/first-open.ts',
+        file: 'lib/storage/engine/first-open.ts',
+        find: '    await removeMarker(files);\n',
+        replace: '',
+      },
+      {
+        file: 'lib/storage/engine/first-open.ts',
         find: 'return marker.lastBatch === check.lastNumber && check.missing === 0 ?',
         replace: 'return check.missing === 0 ?',
       },
       {
-        file: 'lib/node/node.ts',
+        file: 'lib/server/node/node.ts',
         find: '() => coordination.vouchFor(marker.bootNonce)',
         replace: '() => undefined',
       },
@@ -102,7 +112,7 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     edits: [
       {
-        file: 'lib/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-rule.ts',
         find: '    const actor = actorFor(stamp, known.epoch);',
         replace: '    const actor = this.#newest;',
       },
@@ -114,12 +124,12 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     edits: [
       {
-        file: 'lib/replica/rows/rows.ts',
+        file: 'lib/storage/replica/rows/rows.ts',
         find: '    if (!this.#queue.idle) {',
         replace: '    if (Math.max(0, 0) > 0) {',
       },
       {
-        file: 'lib/replica/rows/rows.ts',
+        file: 'lib/storage/replica/rows/rows.ts',
         find: 'return isLater(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;',
         replace: 'return fetched;',
       },
@@ -130,7 +140,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a DYN.PUT whose coordinator falls silent is sent to the next one',
     edits: [
       {
-        file: 'lib/coordinator/ring-coordinator.ts',
+        file: 'lib/replication/coordinator/ring-coordinator.ts',
         find: '      repeatable: false,',
         replace: '      repeatable: true,',
       },
@@ -141,12 +151,12 @@ export const mutants: readonly Mutant[] = [
     why: 'one fallback may stand in for two owners, and its two answers count as two copies',
     edits: [
       {
-        file: 'lib/coordinator/writes/replication.ts',
+        file: 'lib/replication/coordinator/writes/replication.ts',
         find: '!this.#fallbacks.includes(member) && ',
         replace: '',
       },
       {
-        file: 'lib/coordinator/common/put-core.ts',
+        file: 'lib/replication/coordinator/common/put-core.ts',
         find: 'other.member === copy.member || ',
         replace: '',
       },
@@ -157,7 +167,7 @@ export const mutants: readonly Mutant[] = [
     why: 'the "not found" of a fallback without a hint counts toward R',
     edits: [
       {
-        file: 'lib/coordinator/reads/quorum-read.ts',
+        file: 'lib/replication/coordinator/reads/quorum-read.ts',
         find: "    if (answer.kind === 'record') this.#core.record(member, answer.record);",
         replace:
           "    if (answer.kind === 'nothing') this.#core.record(member, { vv: [], siblings: [] });\n" +
@@ -192,7 +202,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a page of SCAN is given however few owners have answered',
     edits: [
       {
-        file: 'lib/coordinator/ring-scan.ts',
+        file: 'lib/replication/coordinator/ring-scan.ts',
         find: 'if (asked < needed) return',
         replace: 'if (asked < Math.min(0, needed)) return',
       },
@@ -203,7 +213,7 @@ export const mutants: readonly Mutant[] = [
     why: 'WAIT counts every owner that answers',
     edits: [
       {
-        file: 'lib/coordinator/holders.ts',
+        file: 'lib/replication/coordinator/holders.ts',
         find: 'return hasSeenAll && count(record) === count(whole);',
         replace: 'return true;',
       },
@@ -215,7 +225,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/membership/ballot-core.ts',
+        file: 'lib/cluster/membership/ballot-core.ts',
         find: 'return Math.floor(acceptors / 2) + 1;',
         replace: 'return Math.min(1, acceptors);',
       },
@@ -227,7 +237,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/membership/ballot-core.ts',
+        file: 'lib/cluster/membership/ballot-core.ts',
         find: 'if (isAbove(acceptor.promised, vote.ballot)) return undefined;',
         replace: '',
       },
@@ -239,7 +249,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/membership/topology.ts',
+        file: 'lib/cluster/membership/topology.ts',
         find: 'this.trackersOf(id).complete >= version);',
         replace: 'this.trackersOf(id).complete >= 0 && version > 0);',
       },
@@ -251,17 +261,17 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/handoff/filling.ts',
+        file: 'lib/replication/handoff/filling.ts',
         find: 'return pulled >= Math.max(wanted, needed);',
         replace: 'return pulled >= Math.min(wanted, needed, 1);',
       },
       {
-        file: 'lib/handoff/filling.ts',
+        file: 'lib/replication/handoff/filling.ts',
         find: 'const askable = sources.filter(',
         replace: 'const askable = sources.toReversed().filter(',
       },
       {
-        file: 'lib/handoff/filling.ts',
+        file: 'lib/replication/handoff/filling.ts',
         find: 'if (await this.#pull(source, slots)) pulled += 1;',
         replace: 'if (pulled === 0 && (await this.#pull(source, slots))) pulled += 1;',
       },
@@ -273,7 +283,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/coordinator/succession/ring-view.ts',
+        file: 'lib/cluster/leadership/ring-view.ts',
         find: 'return this.#lists.sets(this.partitionOf(slot));',
         replace: 'return [this.#lists.owners(this.partitionOf(slot))];',
       },
@@ -285,7 +295,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/handoff/offload.ts',
+        file: 'lib/replication/handoff/offload.ts',
         find: 'if (record.vv.length > 0 && !isHeld) {',
         replace: 'if (record.vv.length > 0 && !isHeld && owners.length === 0) {',
       },
@@ -296,12 +306,12 @@ export const mutants: readonly Mutant[] = [
     why: 'nobody speaks to the dead any more: a healed split stays one',
     edits: [
       {
-        file: 'lib/gossip/probes.ts',
+        file: 'lib/cluster/gossip/probes.ts',
         find: "=== 'down') this.probe(chosen);",
         replace: "=== 'left') this.probe(chosen);",
       },
       {
-        file: 'lib/gossip/gossip.ts',
+        file: 'lib/cluster/gossip/gossip.ts',
         find: 'if (!this.#isRunning || !this.#options.isMember(peer)) return;',
         replace:
           'if (!this.#isRunning || !this.#options.isMember(peer)) return;\n' +
@@ -314,7 +324,7 @@ export const mutants: readonly Mutant[] = [
     why: 'an old rumour outranks what is newer',
     edits: [
       {
-        file: 'lib/gossip/member-entry.ts',
+        file: 'lib/cluster/gossip/member-entry.ts',
         find: 'return a.incarnation > b.incarnation ? a : b;',
         replace: 'return a.incarnation > b.incarnation && a.state !== b.state ? b : a;',
       },
@@ -325,7 +335,7 @@ export const mutants: readonly Mutant[] = [
     why: 'after a failed batch writes are taken again without opening the storage anew',
     edits: [
       {
-        file: 'lib/storage/store.ts',
+        file: 'lib/storage/engine/store.ts',
         find:
           '    await this.#storage.close();\n' +
           '    const { dropped } = await this.#openStorage(purpose);\n',
@@ -339,7 +349,7 @@ export const mutants: readonly Mutant[] = [
     only: 'patient',
     edits: [
       {
-        file: 'lib/node/healing.ts',
+        file: 'lib/server/node/healing.ts',
         find: 'hints.slotsSince(sinceMs)',
         replace: 'Buffer.alloc(slotSetBytes)',
       },
@@ -351,7 +361,7 @@ export const mutants: readonly Mutant[] = [
     only: 'patient',
     edits: [
       {
-        file: 'lib/antientropy/reaper.ts',
+        file: 'lib/replication/antientropy/reaper.ts',
         find: 'system.clock.monotonicMs() - this.#ports.waitMs;',
         replace: 'system.clock.monotonicMs();',
       },
@@ -362,7 +372,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a hint is deleted when its target has it, but not yet on the disk',
     edits: [
       {
-        file: 'lib/handoff/synced-push.ts',
+        file: 'lib/replication/handoff/synced-push.ts',
         find: 'replicateFlags.synced',
         replace: '0',
       },
@@ -373,7 +383,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a hash tree keeps what a record was before',
     edits: [
       {
-        file: 'lib/antientropy/hash-trees.ts',
+        file: 'lib/replication/antientropy/hash-trees.ts',
         find: 'if (before !== undefined) this.#include(',
         replace: 'if (before?.length === 0) this.#include(',
       },
@@ -385,7 +395,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/handoff/handoff.ts',
+        file: 'lib/replication/handoff/handoff.ts',
         find: 'this.#handOver(target, hint, owners)',
         replace: 'this.#handOver(target, hint, [])',
       },
@@ -399,46 +409,46 @@ export const mutants: readonly Mutant[] = [
     only: 'swinging',
     edits: [
       {
-        file: 'lib/coordinator/succession/ring-view.ts',
+        file: 'lib/cluster/leadership/ring-view.ts',
         find: 'for (const member of this.coordinatorsOf(slot)) {',
         replace: 'for (const member of this.ownerSets(slot).toReversed().flat()) {',
       },
       {
-        file: 'lib/replica/upkeep.ts',
+        file: 'lib/storage/replica/upkeep.ts',
         find: '    return this.drop(place, (held) => held.equals(row));',
         replace:
           '    left.set(place.id, readMine(row));\n' +
           '    return this.drop(place, (held) => held.equals(row));',
       },
       {
-        file: 'lib/replica/upkeep.ts',
+        file: 'lib/storage/replica/upkeep.ts',
         find: "} from '../records/stored-record.ts';",
         replace: "  readMine,\n} from '../records/stored-record.ts';",
       },
       {
-        file: 'lib/replica/upkeep.ts',
+        file: 'lib/storage/replica/upkeep.ts',
         find: 'import type { RowChanges }',
         replace: 'import { left, type RowChanges }',
       },
       {
-        file: 'lib/replica/row-changes.ts',
+        file: 'lib/storage/replica/row-changes.ts',
         find: 'export interface RowChangesOptions {',
         replace: 'export const left = new Map();\n\nexport interface RowChangesOptions {',
       },
       {
-        file: 'lib/replica/row-changes.ts',
+        file: 'lib/storage/replica/row-changes.ts',
         find: '    if (row !== undefined && collectionIn(row) !== 0) {',
         replace:
           '    current.left = left.get(place.id);\n' +
           '    if (row !== undefined && collectionIn(row) !== 0) {',
       },
       {
-        file: 'lib/records/current.ts',
+        file: 'lib/storage/records/current.ts',
         find: 'this.row === undefined ? noActors :',
         replace: 'this.row === undefined ? (this.left ?? noActors) :',
       },
       {
-        file: 'lib/records/current.ts',
+        file: 'lib/storage/records/current.ts',
         find: '  #mine: Mine | undefined;',
         replace: '  left: Mine | undefined;\n  #mine: Mine | undefined;',
       },

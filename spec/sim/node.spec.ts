@@ -1,8 +1,8 @@
 /** The whole node over a simulated disk: what clients may rely on when processes and machines die. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { isElement } from '../../lib/storage/element-keys.ts';
-import { parseDataKey } from '../../lib/storage/keys.ts';
+import { isElement } from '../../lib/storage/engine/element-keys.ts';
+import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimNode } from './sim-node.ts';
 

@@ -8,8 +8,8 @@
  *   C2  all nodes answer the same, TYPE is that of what can be read, and a dump is there whole or not
  *   C6  a string may be hidden by a collection; a new time to live removes nothing
  */
-import { dumped } from '../../lib/rdb/dump.ts';
-import type { RdbValue } from '../../lib/rdb/value.ts';
+import { dumped } from '../../lib/redis/rdb/dump.ts';
+import type { RdbValue } from '../../lib/redis/rdb/value.ts';
 import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';

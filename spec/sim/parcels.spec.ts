@@ -1,7 +1,7 @@
 /** Elements that clients take out of keys, while the nodes between the key and the client die. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
-import { unitKinds } from '../../lib/units/peer-kinds.ts';
+import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** From the request to the answer it takes about 5 ms. */

@@ -3,7 +3,7 @@
  * stand still, restart, join or leave. A single node is then given the same, one after another.
  */
 import { nothing } from '../../lib/base/later.ts';
-import { pause, type Random } from '../../lib/runtime/ports.ts';
+import { pause, type Random } from '../../lib/base/runtime/ports.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

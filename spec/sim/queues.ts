@@ -7,7 +7,7 @@
  *   C2  all nodes answer the same, and the length is that of what can be read
  *   C3  while nothing fails each element is given out once; else once by each side at worst
  *
- * What was taken for a client that got no answer has gone back by the end (lib/units/parcels.ts).
+ * What was taken for a client that got no answer has gone back by the end (lib/replication/transactions/parcels.ts).
  */
 import { type Errands, type Findings, nodes, type Requests, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -68,7 +68,7 @@ const board: Kind = {
 
 const kinds: { readonly [name: string]: Kind } = {
   list,
-  // What came first goes first, so their keys come to cover what is gone (replica/collections/watermark.ts).
+  // What came first goes first, so their keys come to cover what is gone (storage/replica/collections/watermark.ts).
   line: {
     ...list,
     add: (key, element) => ['RPUSH', key, element],

@@ -3,10 +3,10 @@
  * an unrelated change shifts the random sequence, so each test forces the state that it needs.
  */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
-import { WriteCoordinator } from '../../lib/coordinator/writes/write-coordinator.ts';
-import { Addresses } from '../../lib/membership/addresses.ts';
-import { unitKinds } from '../../lib/units/peer-kinds.ts';
+import { Addresses } from '../../lib/cluster/membership/addresses.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { WriteCoordinator } from '../../lib/replication/coordinator/writes/write-coordinator.ts';
+import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);

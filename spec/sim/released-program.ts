@@ -2,8 +2,8 @@
 import { dirname, join } from 'node:path';
 import { Deferred } from '../../lib/base/later.ts';
 import type { Dispatch } from '../../lib/commands/dispatch.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
-import { decodeReply } from '../../lib/protocol/reply-codec.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
+import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
 import { processPorts } from '../support/fake-ports.ts';
 import { releasedProgram } from '../support/released-build.ts';
 import type { Program } from './sim-machine.ts';

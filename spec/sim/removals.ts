@@ -5,9 +5,9 @@
  * a change of the ring, which then waits for the dead one.
  */
 import { fromMapKey } from '../../lib/base/bytes.ts';
-import { siblingKind } from '../../lib/causal/record.ts';
-import { sealStored } from '../../lib/records/stored-record.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import { siblingKind } from '../../lib/model/causal/record.ts';
+import { sealStored } from '../../lib/storage/records/stored-record.ts';
 import { silentLog } from '../support/logs.ts';
 import type { Clients } from './clients.ts';
 import { askRing, type Hands, poison, type Status } from './people.ts';

@@ -1,7 +1,7 @@
 /** Rows that go bad on the disk of a node that runs, after its check at the start. */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 

@@ -2,7 +2,7 @@
  * Chance that a seed decides. `stream` gives each part of the world a sequence of its own, so that
  * one that draws more or less does not move the others.
  */
-import type { Random } from '../../lib/runtime/ports.ts';
+import type { Random } from '../../lib/base/runtime/ports.ts';
 
 /** Gives every seed another sequence: a spec that passes only by luck fails with some salt. */
 const salt = Number(process.env['SIM_SALT'] ?? 0);

@@ -1,5 +1,5 @@
 /**
- * One connection of a client, without sockets: the rule of `lib/server/connection.ts`. A request that
+ * One connection of a client, without sockets: the rule of `lib/server/clients/connection.ts`. A request that
  * overlaps starts although earlier ones are unanswered; any other starts when nothing is unanswered,
  * and nothing starts until it is answered. Answers leave in the order of the requests.
  *

@@ -3,8 +3,8 @@
  * the new file or the old one.
  */
 import { own } from '../../lib/base/bytes.ts';
-import type { Random } from '../../lib/runtime/ports.ts';
-import type { LogFile, SmallFiles } from '../../lib/storage/storage.ts';
+import type { Random } from '../../lib/base/runtime/ports.ts';
+import type { LogFile, SmallFiles } from '../../lib/storage/engine/storage.ts';
 
 interface SimFile {
   readonly bytes: Buffer;

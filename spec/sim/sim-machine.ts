@@ -6,17 +6,17 @@
  */
 import { own } from '../../lib/base/bytes.ts';
 import { Deferred, isLater } from '../../lib/base/later.ts';
+import type { Clock, Log, System } from '../../lib/base/runtime/ports.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
+import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
+import type { Transport } from '../../lib/cluster/transport/transport.ts';
 import { Session } from '../../lib/commands/session.ts';
-import { Config } from '../../lib/config/config.ts';
-import { createNode, type Node } from '../../lib/node/node.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
-import { PubSub } from '../../lib/pubsub/pubsub.ts';
-import type { Clock, Log, System } from '../../lib/runtime/ports.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
-import { ClientRegistry } from '../../lib/server/client-registry.ts';
-import type { Storage } from '../../lib/storage/storage.ts';
-import type { Sockets } from '../../lib/transport/sockets.ts';
-import type { Transport } from '../../lib/transport/transport.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
+import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
+import { Config } from '../../lib/server/config/config.ts';
+import { createNode, type Node } from '../../lib/server/node/node.ts';
+import type { Storage } from '../../lib/storage/engine/storage.ts';
 import { plain, processPorts } from '../support/fake-ports.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimStorage } from './sim-storage.ts';

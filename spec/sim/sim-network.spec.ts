@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { Socket, SocketEvents } from '../../lib/transport/sockets.ts';
+import type { Socket, SocketEvents } from '../../lib/cluster/transport/sockets.ts';
 import { SimNetwork } from './sim-network.ts';
 import { VirtualTime } from './virtual-time.ts';
 

@@ -8,10 +8,15 @@
  *
  * Chunks are borrowed for the turn: when a machine is given its next one, the last is overwritten.
  */
-import { ListenError } from '../../lib/runtime/listening.ts';
-import type { Random, Timer, Timers } from '../../lib/runtime/ports.ts';
-import type { Listener, Socket, SocketEvents, Sockets } from '../../lib/transport/sockets.ts';
-import type { PeerAddress } from '../../lib/transport/transport.ts';
+import { ListenError } from '../../lib/base/runtime/listening.ts';
+import type { Random, Timer, Timers } from '../../lib/base/runtime/ports.ts';
+import type {
+  Listener,
+  Socket,
+  SocketEvents,
+  Sockets,
+} from '../../lib/cluster/transport/sockets.ts';
+import type { PeerAddress } from '../../lib/cluster/transport/transport.ts';
 
 export interface SimNetworkOptions {
   /** Whether all machines pass for one. */

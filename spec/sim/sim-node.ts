@@ -3,13 +3,13 @@
  * again on the same disk, spoken to as a client would.
  */
 import { Deferred, isLater, type Later } from '../../lib/base/later.ts';
+import type { System } from '../../lib/base/runtime/ports.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import { Session } from '../../lib/commands/session.ts';
-import { Config } from '../../lib/config/config.ts';
-import { createNode, type Node } from '../../lib/node/node.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
-import type { System } from '../../lib/runtime/ports.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
-import { PeerTransport } from '../../lib/transport/peer-transport.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
+import { Config } from '../../lib/server/config/config.ts';
+import { createNode, type Node } from '../../lib/server/node/node.ts';
 import { plain, processPorts } from '../support/fake-ports.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimNetwork } from './sim-network.ts';

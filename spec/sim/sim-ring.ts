@@ -3,10 +3,10 @@
  * network between them. It knows of replication only what any client sees.
  */
 import type { Deferred } from '../../lib/base/later.ts';
+import type { System } from '../../lib/base/runtime/ports.ts';
+import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import type { Session } from '../../lib/commands/session.ts';
-import type { Reply } from '../../lib/protocol/reply.ts';
-import type { System } from '../../lib/runtime/ports.ts';
-import { PeerTransport } from '../../lib/transport/peer-transport.ts';
+import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { plain } from '../support/fake-ports.ts';
 import { type Chaos, ChaosTransport, noChaos } from './chaos-transport.ts';
 import { SimConnection, type Word } from './sim-connection.ts';

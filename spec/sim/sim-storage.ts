@@ -11,7 +11,7 @@
 import { emptyBytes, fromMapKey, mapKey, own } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { Later } from '../../lib/base/later.ts';
-import type { Random, Timers } from '../../lib/runtime/ports.ts';
+import type { Random, Timers } from '../../lib/base/runtime/ports.ts';
 import type {
   Cursor,
   Engine,
@@ -20,7 +20,7 @@ import type {
   Range,
   RowChange,
   Snapshot,
-} from '../../lib/storage/storage.ts';
+} from '../../lib/storage/engine/storage.ts';
 import { SimFiles } from './sim-files.ts';
 import { type FrozenMap, SortedMap } from './sorted-map.ts';
 

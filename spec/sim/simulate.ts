@@ -3,8 +3,8 @@
  * Liveness: everything healed, nobody writes; hints must drain, owners must agree.
  */
 
-import type { Layout } from '../../lib/ring/layout.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import type { Layout } from '../../lib/model/ring/layout.ts';
 import { silentLog } from '../support/logs.ts';
 import { noChaos } from './chaos-transport.ts';
 import { Clients } from './clients.ts';

@@ -3,8 +3,8 @@
  * still filling itself, or was away. Nothing in the background brings it in these specs.
  */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const directives = { partitions: '8', 'hint-quota-bytes': '0' };

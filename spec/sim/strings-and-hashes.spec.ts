@@ -1,6 +1,6 @@
 /** A string is written over a hash, and not all owners of the key hear of it at once. */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);

@@ -9,7 +9,7 @@
  * Both are read off the disks, W1 at each answer, I13 when a table first says that it is read from.
  * What faults have destroyed since is not asked for.
  */
-import type { Layout } from '../../lib/ring/layout.ts';
+import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { KnownWrite } from './dots.ts';
 import { targetOf } from './ledger.ts';
 import type { Plan } from './plan.ts';

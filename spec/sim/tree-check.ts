@@ -2,17 +2,18 @@
  * I19: the hash trees of a node say what lies on its disk. They are read from the file that a clean
  * stop leaves, and made anew from the rows of that disk.
  */
-import { HashTrees } from '../../lib/antientropy/hash-trees.ts';
-import { leafCount } from '../../lib/antientropy/leaves.ts';
-import { restoreTrees } from '../../lib/antientropy/saved-trees.ts';
+
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
-import { decodeIdentity } from '../../lib/membership/identity.ts';
-import { FlushStamps, flushMetaName } from '../../lib/records/flush-stamps.ts';
-import { placeOfStorageKey } from '../../lib/records/place.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
-import { decodeBatchRow } from '../../lib/storage/batch-row.ts';
-import { metaKey } from '../../lib/storage/keys.ts';
-import { bodyEnd, bodyStart } from '../../lib/storage/row.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
+import { decodeIdentity } from '../../lib/cluster/membership/identity.ts';
+import { HashTrees } from '../../lib/replication/antientropy/hash-trees.ts';
+import { leafCount } from '../../lib/replication/antientropy/leaves.ts';
+import { restoreTrees } from '../../lib/replication/antientropy/saved-trees.ts';
+import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
+import { metaKey } from '../../lib/storage/engine/keys.ts';
+import { bodyEnd, bodyStart } from '../../lib/storage/engine/row.ts';
+import { FlushStamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
+import { placeOfStorageKey } from '../../lib/storage/records/place.ts';
 import { silentLog } from '../support/logs.ts';
 import type { Referee } from './running.ts';
 

@@ -8,12 +8,12 @@ export const unitMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replica/rows/rows.ts',
+        file: 'lib/storage/replica/rows/rows.ts',
         find: 'fail: failed }, changes, tallies);',
         replace: 'fail: failed }, changes, tallies, true);',
       },
       {
-        file: 'lib/storage/store.ts',
+        file: 'lib/storage/engine/store.ts',
         find: '    this.#commit.writeFor(waiter, this.#reads.corrupt.complete(changes), tallies);',
         replace:
           '    const all = this.#reads.corrupt.complete(changes);\n' +
@@ -23,7 +23,7 @@ export const unitMutants: readonly Mutant[] = [
           '    this.#commit.writeFor(waiter, all.slice(half), tallies);',
       },
       {
-        file: 'lib/storage/group-commit.ts',
+        file: 'lib/storage/engine/group-commit.ts',
         find: '    else waiter.fail(this.#refusal);',
         replace:
           '    else waiter.fail(this.#refusal);\n' +
@@ -39,7 +39,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/units/ring-units.ts',
+        file: 'lib/replication/transactions/ring-units.ts',
         find: '    } finally {\n      giveBack();\n    }',
         replace: '    } finally {\n    }',
       },
@@ -51,7 +51,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/units/unit-run.ts',
+        file: 'lib/replication/transactions/unit-run.ts',
         find: ' this.#ground.keepVoid(view);\n',
         replace:
           ' {\n' +
@@ -67,7 +67,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/units/unit-service.ts',
+        file: 'lib/replication/transactions/unit-service.ts',
         find: '    await this.#parts.replica.drafts.settled(places);\n',
         replace: '',
       },
@@ -79,7 +79,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/units/loans.ts',
+        file: 'lib/replication/transactions/loans.ts',
         find: 'await transport.call(peer, unitKinds.lend, body, settings().timeoutMs);',
         replace:
           'await this.#parts.throttle.run(places[0].slot, () =>\n' +
@@ -94,7 +94,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/coordinator/succession/succession.ts',
+        file: 'lib/cluster/leadership/succession.ts',
         find: 'await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, nothing);',
         replace: '',
       },
@@ -106,7 +106,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'queues',
     edits: [
       {
-        file: 'lib/units/parcels.ts',
+        file: 'lib/replication/transactions/parcels.ts',
         find: 'system.timers.after((rank + 1) * apartMs, () => this.#return(number));',
         replace: '',
       },
@@ -118,7 +118,7 @@ export const unitMutants: readonly Mutant[] = [
     only: 'queues',
     edits: [
       {
-        file: 'lib/replica/collections/watermark.ts',
+        file: 'lib/storage/replica/collections/watermark.ts',
         find: 'gone: isWorthIt ? mark : gone,',
         replace: 'gone: isWorthIt ? dot.stamp : gone,',
       },

@@ -3,8 +3,8 @@
  * them all promises run dry. Node does that between two `setImmediate` callbacks, so each event runs
  * in one of its own; they are set by the batch, which makes 5 million turns a second instead of one.
  */
-import type { Clock, Random, System, Timer, Timers } from '../../lib/runtime/ports.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
+import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from '../support/logs.ts';
 import { type Event, EventHeap } from './event-heap.ts';
 import { SeededRandom, stream } from './seeded-random.ts';

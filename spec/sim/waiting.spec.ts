@@ -1,6 +1,6 @@
 /** Clients that wait for an element at another node than the first owner of its key. */
 import { expect } from 'chai';
-import { pause } from '../../lib/runtime/ports.ts';
+import { pause } from '../../lib/base/runtime/ports.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimRing } from './sim-ring.ts';
 

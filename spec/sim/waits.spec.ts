@@ -1,8 +1,8 @@
 /** WAIT over a ring, behind each way in which a connection can write. */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/antientropy/peer-kinds.ts';
 import { writtenKeysMax } from '../../lib/commands/written-keys.ts';
-import { peerKinds } from '../../lib/coordinator/common/peer-kinds.ts';
+import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];

@@ -6,7 +6,9 @@
 
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { isLater, type Later, nothing } from '../../lib/base/later.ts';
-import { contextCodec } from '../../lib/causal/context.ts';
+import { LongWaits } from '../../lib/base/runtime/long-waits.ts';
+import { HoldBack } from '../../lib/cluster/leadership/hold-back.ts';
+import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Command } from '../../lib/commands/command.ts';
 import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
@@ -24,8 +26,9 @@ import type {
 import { Saves } from '../../lib/commands/saves.ts';
 import { Session } from '../../lib/commands/session.ts';
 import { Users } from '../../lib/commands/users.ts';
-import { Config } from '../../lib/config/config.ts';
-import { HoldBack } from '../../lib/coordinator/succession/hold-back.ts';
+import { contextCodec } from '../../lib/model/causal/context.ts';
+import { firstLayout } from '../../lib/model/ring/claim.ts';
+import { type SlotMap, slotMapOf } from '../../lib/model/ring/slot-map.ts';
 import {
   Bulk,
   ErrorReply,
@@ -41,12 +44,9 @@ import {
   SetReply,
   SimpleString,
   Verbatim,
-} from '../../lib/protocol/reply.ts';
-import { PubSub } from '../../lib/pubsub/pubsub.ts';
-import { firstLayout } from '../../lib/ring/claim.ts';
-import { type SlotMap, slotMapOf } from '../../lib/ring/slot-map.ts';
-import { LongWaits } from '../../lib/runtime/long-waits.ts';
-import { ClientRegistry } from '../../lib/server/client-registry.ts';
+} from '../../lib/redis/resp/reply.ts';
+import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
+import { Config } from '../../lib/server/config/config.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 import { ManualTime } from './manual-time.ts';
 import { MemoryCoordinator } from './memory-coordinator.ts';

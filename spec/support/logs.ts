@@ -1,6 +1,6 @@
 /** Logs for specs: one that says nothing, and one that remembers. */
 import { Deferred } from '../../lib/base/later.ts';
-import type { Log } from '../../lib/runtime/ports.ts';
+import type { Log } from '../../lib/base/runtime/ports.ts';
 
 export const silentLog: Log = {
   debug: () => undefined,

@@ -2,8 +2,8 @@
  * A clock that stands still until a spec moves it, for code that otherwise runs for real: over
  * sockets, or with promises that the spec settles. Whole rings run in `sim/virtual-time.ts`.
  */
-import type { Clock, Log, System, Timer, Timers } from '../../lib/runtime/ports.ts';
-import { realSystem } from '../../lib/runtime/system.ts';
+import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
+import { realSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from './logs.ts';
 
 interface Entry {

@@ -6,10 +6,17 @@
 import { expect } from 'chai';
 import { mapKey, own } from '../../lib/base/bytes.ts';
 import { after, Deferred, type Later } from '../../lib/base/later.ts';
-import { type Dot, emptyRecord, type Record, type VersionVector } from '../../lib/causal/record.ts';
-import { StampClock } from '../../lib/causal/stamp-clock.ts';
-import { visible } from '../../lib/causal/visible.ts';
 import type { AccessPath } from '../../lib/commands/in-flight.ts';
+import {
+  type Dot,
+  emptyRecord,
+  type Record,
+  type VersionVector,
+} from '../../lib/model/causal/record.ts';
+import { StampClock } from '../../lib/model/causal/stamp-clock.ts';
+import { visible } from '../../lib/model/causal/visible.ts';
+import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
+import type { Update, Visible } from '../../lib/model/strings/update.ts';
 import {
   type Coordinator,
   type DatabaseCounts,
@@ -21,13 +28,15 @@ import {
   type ReadOptions,
   type UpdateResult,
   type WriteOptions,
-} from '../../lib/coordinator/common/coordinator.ts';
-import { decidePut, decideUpdate, readsNothing } from '../../lib/coordinator/common/update-core.ts';
-import { noActors } from '../../lib/records/actor-rule.ts';
-import type { StoredKey } from '../../lib/replica/draft.ts';
-import { partitionOf, slotOf } from '../../lib/ring/slots.ts';
-import { positionStep } from '../../lib/storage/keys.ts';
-import type { Update, Visible } from '../../lib/updates/update.ts';
+} from '../../lib/replication/coordinator/common/coordinator.ts';
+import {
+  decidePut,
+  decideUpdate,
+  readsNothing,
+} from '../../lib/replication/coordinator/common/update-core.ts';
+import { positionStep } from '../../lib/storage/engine/keys.ts';
+import { noActors } from '../../lib/storage/records/actor-rule.ts';
+import type { StoredKey } from '../../lib/storage/replica/draft.ts';
 
 export interface MemoryCoordinatorOptions {
   readonly wallMs: () => number;

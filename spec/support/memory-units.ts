@@ -1,11 +1,11 @@
 /** Units of work over a `MemoryCoordinator`: the real runs, without disk, cache or queue. */
 import type { Later } from '../../lib/base/later.ts';
-import type { KeysCoordinator } from '../../lib/coordinator/common/coordinator.ts';
-import { Locator, type Place } from '../../lib/records/place.ts';
-import { Draft, standIn } from '../../lib/replica/draft.ts';
-import { parseDataKey } from '../../lib/storage/keys.ts';
-import type { Unit, UnitNeeds, Units } from '../../lib/units/unit.ts';
-import { UnitRun } from '../../lib/units/unit-run.ts';
+import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
+import type { Unit, UnitNeeds, Units } from '../../lib/replication/transactions/unit.ts';
+import { UnitRun } from '../../lib/replication/transactions/unit-run.ts';
+import { parseDataKey } from '../../lib/storage/engine/keys.ts';
+import { Locator, type Place } from '../../lib/storage/records/place.ts';
+import { Draft, standIn } from '../../lib/storage/replica/draft.ts';
 import type { MemoryCoordinator } from './memory-coordinator.ts';
 
 const locator = new Locator(Buffer.alloc(16, 7));

@@ -1,6 +1,6 @@
 /** Generates the manual's metrics reference from the metric table. */
-import { type Metric, metricPrefix } from '../../lib/monitoring/metric.ts';
-import { legacyMetrics, metricGroups } from '../../lib/monitoring/metric-table.ts';
+import { type Metric, metricPrefix } from '../../lib/server/monitoring/metric.ts';
+import { legacyMetrics, metricGroups } from '../../lib/server/monitoring/metric-table.ts';
 
 function row({ name, labels, type, field, help }: Metric): string {
   const series = metricPrefix + name + (labels === undefined ? '' : `{${labels.join(', ')}}`);

@@ -2,8 +2,8 @@
 import type { Command, CommandGroup } from '../../lib/commands/command.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { errorPrefixes } from '../../lib/commands/error-prefixes.ts';
-import { directives } from '../../lib/config/directives.ts';
-import { unkeptDirectives } from '../../lib/config/redis-directives.ts';
+import { directives } from '../../lib/server/config/directives.ts';
+import { unkeptDirectives } from '../../lib/server/config/redis-directives.ts';
 import {
   commandSpeedSection,
   faultSection,

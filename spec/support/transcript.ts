@@ -13,7 +13,7 @@
  * Seconds left to live are shown as the next higher ten, whatever a busy machine takes in between.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { splitInline } from '../../lib/protocol/inline.ts';
+import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { encodeRequest, RawClient } from './raw-client.ts';
 import { splitFrames } from './resp-frames.ts';
 

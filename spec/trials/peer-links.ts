@@ -9,7 +9,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { nonceBytes } from '../../lib/transport/handshake.ts';
+import { nonceBytes } from '../../lib/cluster/transport/handshake.ts';
 import type { RingNode } from '../support/ring-process.ts';
 import { sleep } from './trial.ts';
 

@@ -2,7 +2,7 @@
  * Three zones with two nodes each, weights 1 and 2, founded at once: each partition has a replica in
  * every zone, and each node its share within one partition.
  */
-import { slotCount, slotOf } from '../../lib/ring/slots.ts';
+import { slotCount, slotOf } from '../../lib/model/ring/slots.ts';
 import type { Lab } from './lab.ts';
 import type { Report, Trial } from './trial.ts';
 

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { Cluster, type Redis } from 'ioredis';
 import { createCluster } from 'redis';
-import { slotOf } from '../../lib/ring/slots.ts';
+import { slotOf } from '../../lib/model/ring/slots.ts';
 import { until, useRing } from '../support/ring-process.ts';
 import {
   describeWith,

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Config, directiveOf } from '../../lib/config/config.ts';
+import { Config, directiveOf } from '../../lib/server/config/config.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import {
   describeWith,

@@ -1,7 +1,7 @@
 /** DUMP and RESTORE move every type between redis-server and Redynamo, and back. */
 import { expect } from 'chai';
-import { ListpackWriter } from '../../lib/rdb/listpack-writer.ts';
-import { payload, string, ziplist, zipmap } from '../rdb/old-encodings.ts';
+import { ListpackWriter } from '../../lib/redis/rdb/listpack-writer.ts';
+import { payload, string, ziplist, zipmap } from '../redis/rdb/old-encodings.ts';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { describeWith, useRedis, useServer } from '../support/server-process.ts';

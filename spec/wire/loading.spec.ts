@@ -12,16 +12,16 @@ import {
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { u48Max } from '../../lib/base/bytes.ts';
-import { splitInline } from '../../lib/protocol/inline.ts';
-import { sealed } from '../../lib/rdb/dump.ts';
-import { RdbWriter } from '../../lib/rdb/rdb-writer.ts';
-import { snapshotOf } from '../rdb/keyspace-snapshot.ts';
+import { sealed } from '../../lib/redis/rdb/dump.ts';
+import { RdbWriter } from '../../lib/redis/rdb/rdb-writer.ts';
+import { splitInline } from '../../lib/redis/resp/inline.ts';
+import { snapshotOf } from '../redis/rdb/keyspace-snapshot.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
 import { useServer } from '../support/server-process.ts';
 
-const fixtures = join(root, 'spec', 'rdb', 'fixtures');
+const fixtures = join(root, 'spec', 'redis', 'rdb', 'fixtures');
 const wordsOf = (line: string): Buffer[] => splitInline(Buffer.from(line)) ?? [];
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 

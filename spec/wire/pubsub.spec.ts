@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { BasicClientSideCache, createClient } from 'redis';
-import { splitInline } from '../../lib/protocol/inline.ts';
+import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { until, useRing } from '../support/ring-process.ts';
 import { describeWith, run, useRedis, useServer } from '../support/server-process.ts';

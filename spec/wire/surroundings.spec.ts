@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { linesPerPeriod } from '../../lib/runtime/repetitions.ts';
+import { linesPerPeriod } from '../../lib/base/runtime/repetitions.ts';
 import { freePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';

@@ -1,10 +1,10 @@
 /** ACL: the users of this node. What rules mean is in `users/`. */
 import { RedisError } from '../../base/errors.ts';
-import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../protocol/reply.ts';
-import { categories } from '../../users/catalogue.ts';
-import { describeSelector, flagsOf } from '../../users/description.ts';
-import { joinSelectors } from '../../users/rights.ts';
-import { hasSpaces, type Selector } from '../../users/selector.ts';
+import { categories } from '../../redis/acl/catalogue.ts';
+import { describeSelector, flagsOf } from '../../redis/acl/description.ts';
+import { joinSelectors } from '../../redis/acl/rights.ts';
+import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
+import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, isWord } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { wrongArgumentCount, wrongSubcommand } from '../errors.ts';

@@ -1,5 +1,5 @@
 /** Connections end when their user is deleted, or may no longer hear what they listen to. */
-import { allowsChannel } from '../../users/decision.ts';
+import { allowsChannel } from '../../redis/acl/decision.ts';
 import type { Call } from '../command.ts';
 import type { Client } from '../ports.ts';
 import type { User } from '../users.ts';

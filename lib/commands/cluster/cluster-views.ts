@@ -3,10 +3,11 @@
  * master with the slots that it is first for, and in SLOTS and SHARDS a replica of those for which
  * it is a further owner. A view is made once for a map: clients reread it after every error.
  */
-import { MapReply, Prepared, type Reply, Verbatim } from '../../protocol/reply.ts';
-import { rangesByMaster, type SlotMapMember } from '../../ring/slot-map.ts';
-import type { SlotRange } from '../../ring/slot-set.ts';
-import { slotCount } from '../../ring/slots.ts';
+
+import { rangesByMaster, type SlotMapMember } from '../../model/ring/slot-map.ts';
+import type { SlotRange } from '../../model/ring/slot-set.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import { MapReply, Prepared, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { ShownMap, ShownMember } from './shown-map.ts';
 
 type Field = readonly [name: string, value: Reply];

@@ -6,9 +6,9 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import { pageKeysMax } from '../../coordinator/common/coordinator.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
-import { slotCount, slotOf } from '../../ring/slots.ts';
+import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
+import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { clusterDisabled } from '../errors.ts';

@@ -2,7 +2,7 @@
  * Enforces `cluster-require-full-coverage yes`: while CLUSTER INFO reports `cluster_state:fail`,
  * commands on keys are refused even if their own slot is available.
  */
-import type { SlotMap } from '../../ring/slot-map.ts';
+import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { CommandEntry } from '../command-index.ts';
 import { isCluster, type Ports } from '../ports.ts';
 import type { Session } from '../session.ts';

@@ -1,5 +1,5 @@
 /** The slot map with the addresses that apply to one client's connection. */
-import type { SlotMap, SlotMapMember } from '../../ring/slot-map.ts';
+import type { SlotMap, SlotMapMember } from '../../model/ring/slot-map.ts';
 import type { Call } from '../command.ts';
 
 export interface ShownMember extends SlotMapMember {

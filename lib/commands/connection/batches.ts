@@ -3,10 +3,10 @@
  * are sent to. Where there is none, they run one after the other (in-order.ts).
  */
 import { after, type Later } from '../../base/later.ts';
-import type { PeerRef } from '../../coordinator/common/coordinator.ts';
-import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
-import { type LookUp, lookUpOfAll } from '../../replica/look-up.ts';
-import type { Unit } from '../../units/unit.ts';
+import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
+import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
+import type { Unit } from '../../replication/transactions/unit.ts';
+import { type LookUp, lookUpOfAll } from '../../storage/replica/look-up.ts';
 import { lackOwners, refuseWithoutOwners } from '../apart.ts';
 import type { Call } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';

@@ -3,7 +3,7 @@
  * in Redis 7; `client-list.ts` has what concerns the other connections.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { ErrorReply, noReply, nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { ErrorReply, noReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { integer64, integerWithin, isWord } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';

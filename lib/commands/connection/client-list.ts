@@ -1,7 +1,7 @@
 /** CLIENT LIST, INFO and KILL: connections, shown and ended. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import { ok, type Reply, Verbatim } from '../../protocol/reply.ts';
+import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { clampedInteger, integerWithin, isWord, Options } from '../arguments.ts';
 import { clientLine } from '../client-line.ts';
 import type { Call, Handler } from '../command.ts';

@@ -5,7 +5,7 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import { MapReply, ok, type Reply, SetReply } from '../../protocol/reply.ts';
+import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { clampedInteger, isWord, Options } from '../arguments.ts';
 import type { Caching, CachingMode } from '../client-caches.ts';
 import type { Call } from '../command.ts';

@@ -6,8 +6,8 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Reply } from '../../protocol/reply.ts';
-import { decodeReply } from '../../protocol/reply-codec.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
+import { decodeReply } from '../../redis/resp/reply-codec.ts';
 import type { Call, Handler } from '../command.ts';
 import { encodeBatch } from '../delegated.ts';
 import { isCluster, type Ports } from '../ports.ts';

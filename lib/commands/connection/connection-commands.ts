@@ -4,7 +4,14 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { ErrorReply, MapReply, ok, pong, type Reply, SimpleString } from '../../protocol/reply.ts';
+import {
+  ErrorReply,
+  MapReply,
+  ok,
+  pong,
+  type Reply,
+  SimpleString,
+} from '../../redis/resp/reply.ts';
 import { databaseIndex, integerWithin, isWord, Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { noteWrongPassword } from '../denials.ts';

@@ -3,6 +3,7 @@
  * share a commit.
  */
 import { after, isLater, type Later } from '../../base/later.ts';
+import { nextTurn } from '../../base/runtime/in-turns.ts';
 import {
   ErrorReply,
   NoReply,
@@ -10,8 +11,7 @@ import {
   ok,
   oversizedReply,
   type Reply,
-} from '../../protocol/reply.ts';
-import { nextTurn } from '../../runtime/in-turns.ts';
+} from '../../redis/resp/reply.ts';
 import type { Call } from '../command.ts';
 import { KeysInFlight } from '../in-flight.ts';
 import { ReplyBudget } from '../reply-budget.ts';

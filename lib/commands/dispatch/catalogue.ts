@@ -1,5 +1,5 @@
 /** What rules of users may name: the commands of this server, and those of Redis that it lacks. */
-import { Catalogue, type KnownCommand } from '../../users/catalogue.ts';
+import { Catalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
 import { categoriesOf } from '../categories.ts';
 import type { Command } from '../command.ts';
 import { commandTable } from './table.ts';

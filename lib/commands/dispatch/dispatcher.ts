@@ -8,7 +8,6 @@
 
 import { NotCoordinator } from '../../base/errors.ts';
 import { after, isLater, type Later } from '../../base/later.ts';
-import type { Coordinator } from '../../coordinator/common/coordinator.ts';
 import {
   ErrorReply,
   noReply,
@@ -16,7 +15,8 @@ import {
   queued,
   Replies,
   type Reply,
-} from '../../protocol/reply.ts';
+} from '../../redis/resp/reply.ts';
+import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import { ownAll } from '../arguments.ts';
 import { resetCachingAfter } from '../client-caches.ts';
 import { Coverage } from '../cluster/coverage.ts';

@@ -3,7 +3,7 @@
  * ring begins again with that ring's key and settings, while its clients stay connected.
  */
 import type { Later } from '../../base/later.ts';
-import { ErrorReply, type Reply } from '../../protocol/reply.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandEntry } from '../command-index.ts';
 import type { Dispatch, Overlap } from '../dispatch.ts';
 import type { Clients } from '../ports.ts';

@@ -7,7 +7,7 @@
  * The types are b (base), i (incremental) and h (history, superseded by the base).
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { splitInline } from '../../protocol/inline.ts';
+import { splitInline } from '../../redis/resp/inline.ts';
 
 /** Returns the names of the files to replay, in order. Throws a CodecError. */
 export function parseManifest(manifest: Buffer): readonly string[] {

@@ -9,8 +9,8 @@
 import { errorPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
-import { ErrorReply, type Reply } from '../../protocol/reply.ts';
-import type { DumpPart } from '../../rdb/dump-file.ts';
+import type { DumpPart } from '../../redis/rdb/dump-file.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import type { Call } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';

@@ -1,10 +1,10 @@
 /** The elements of a key as a dump has them, and back. */
-import type { Element } from '../../collections/ordering.ts';
-import { itemsFrom } from '../../collections/positions.ts';
-import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import type { RdbCollection, RdbGroup, RdbStream } from '../../rdb/value.ts';
-import type { ElementKind } from '../../storage/element-keys.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { itemsFrom } from '../../model/collections/positions.ts';
+import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { type Call, wallMsOf } from '../command.ts';
 import { listPaced, mapPaced } from '../pacing.ts';
 import { groupsOf } from '../stream/consumer-group.ts';

@@ -1,7 +1,7 @@
 /** DYN.LOAD: imports a dump or an append-only file. */
 import { RedisError } from '../../base/errors.ts';
-import { ErrorReply, type Reply } from '../../protocol/reply.ts';
-import type { UnsupportedKey } from '../../rdb/dump-file.ts';
+import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import type { Ports } from '../ports.ts';

@@ -5,8 +5,8 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { ok } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import { ok } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, firstKey, integerWithin } from '../arguments.ts';
 import type { Handler } from '../command.ts';
 import { elementsAt, together } from '../elements.ts';

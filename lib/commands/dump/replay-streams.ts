@@ -1,8 +1,8 @@
 /** Replays the stream commands that appear in an AOF but that clients cannot send here. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import { ok } from '../../protocol/reply.ts';
-import { releasedConsumer } from '../../rdb/value.ts';
+import { releasedConsumer } from '../../redis/rdb/value.ts';
+import { ok } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, firstKey, integerWithin, Options } from '../arguments.ts';
 import type { Handler } from '../command.ts';
 import { together } from '../elements.ts';

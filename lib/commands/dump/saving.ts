@@ -1,14 +1,14 @@
 /**
- * SAVE, BGSAVE and LASTSAVE: all data of the ring in a file that Redis reads (rdb/dump-file.ts).
+ * SAVE, BGSAVE and LASTSAVE: all data of the ring in a file that Redis reads (redis/rdb/dump-file.ts).
  * Others are served meanwhile, so each key is as it was at some moment since the beginning.
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import { pageKeysMax } from '../../coordinator/common/coordinator.ts';
-import { ErrorReply, ok, type Reply, SimpleString } from '../../protocol/reply.ts';
-import { type DumpedKey, DumpFileWriter } from '../../rdb/dump-file.ts';
-import { nextTurn } from '../../runtime/in-turns.ts';
+import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
+import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
+import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';

@@ -4,7 +4,7 @@
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
-import { noReply, ok, type Reply } from '../../protocol/reply.ts';
+import { noReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { saveAndLog } from './saving.ts';

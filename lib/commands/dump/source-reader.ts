@@ -1,8 +1,8 @@
 /** Reads the files of a dump or an AOF as one sequence of keys and commands. */
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
-import { AofReader, type LoggedCommand, startsCommandLog } from '../../rdb/aof-reader.ts';
-import { DumpFileReader, type DumpPart } from '../../rdb/dump-file.ts';
+import { AofReader, type LoggedCommand, startsCommandLog } from '../../redis/rdb/aof-reader.ts';
+import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
 import type { Ports } from '../ports.ts';
 
 /** The files cannot be loaded. Raised before anything is stored. */

@@ -6,8 +6,8 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { createdAtMs, isOwnFile } from '../../rdb/dump-file.ts';
-import type { DirectoryEntry } from '../../storage/level/disk-files.ts';
+import { createdAtMs, isOwnFile } from '../../redis/rdb/dump-file.ts';
+import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
 import { scratchDirectory } from '../aof-support.ts';
 import type { Ports } from '../ports.ts';
 import { parseManifest } from './aof-manifest.ts';

@@ -5,14 +5,14 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import type { OpenedContext } from '../../causal/context.ts';
+import type { OpenedContext } from '../../model/causal/context.ts';
 import {
   compareVersions,
   describeVersions,
   join,
   nothingSeen,
-} from '../../causal/version-vector.ts';
-import { ok } from '../../protocol/reply.ts';
+} from '../../model/causal/version-vector.ts';
+import { ok } from '../../redis/resp/reply.ts';
 import { argument, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { helpSubcommand } from '../help.ts';

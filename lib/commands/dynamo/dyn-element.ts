@@ -5,11 +5,11 @@
 import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Explanation } from '../../coordinator/common/coordinator.ts';
-import { Bulk, type Reply } from '../../protocol/reply.ts';
-import type { ElementKind } from '../../storage/element-keys.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import type { Visible } from '../../updates/update.ts';
+import type { Visible } from '../../model/strings/update.ts';
+import { Bulk, type Reply } from '../../redis/resp/reply.ts';
+import type { Explanation } from '../../replication/coordinator/common/coordinator.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { elementsIn } from '../access.ts';
 import { argument, isWord } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';

@@ -1,8 +1,8 @@
 /** DYN.RING: the members of the ring, the owners of a key, and changes of both. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { PlannedChange } from '../../membership/ring-changes.ts';
-import { MapReply, ok, type Reply } from '../../protocol/reply.ts';
+import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
+import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { argument, isWord } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { helpSubcommand } from '../help.ts';

@@ -5,11 +5,15 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Record, VersionVector } from '../../causal/record.ts';
-import { liveSiblings } from '../../causal/visible.ts';
-import type { Explanation, PutRequest, ReadOptions } from '../../coordinator/common/coordinator.ts';
-import { noSiblings } from '../../coordinator/common/update-core.ts';
-import { MapReply, type Reply, SimpleString } from '../../protocol/reply.ts';
+import type { Record, VersionVector } from '../../model/causal/record.ts';
+import { liveSiblings } from '../../model/causal/visible.ts';
+import { MapReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
+import type {
+  Explanation,
+  PutRequest,
+  ReadOptions,
+} from '../../replication/coordinator/common/coordinator.ts';
+import { noSiblings } from '../../replication/coordinator/common/update-core.ts';
 import { isCollection } from '../access.ts';
 import {
   argument,

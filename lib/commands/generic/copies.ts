@@ -1,10 +1,10 @@
 /** Collections under another name. Large ones are copied ahead (commands/filling.ts). */
 import { after, type Later } from '../../base/later.ts';
-import type { ElementKind } from '../../storage/element-keys.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import { type Key, keyText } from '../../units/unit.ts';
-import type { Update } from '../../updates/update.ts';
-import { unconditionally } from '../../updates/update.ts';
+import type { Update } from '../../model/strings/update.ts';
+import { unconditionally } from '../../model/strings/update.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { type Key, keyText } from '../../replication/transactions/unit.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { refuseApart } from '../apart.ts';
 import type { Call } from '../command.ts';
 import { copyNow } from '../elements.ts';

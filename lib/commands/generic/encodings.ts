@@ -3,9 +3,9 @@
  * Nothing here is stored in that way; tools and tests ask for it.
  */
 import { fromMapKey } from '../../base/bytes.ts';
-import type { Element } from '../../collections/ordering.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import { parseInt64 } from '../../updates/integers.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { parseInt64 } from '../../model/strings/integers.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Settings } from '../ports.ts';
 
 /** Looks at no more elements than a compact encoding may have. */

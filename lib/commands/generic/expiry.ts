@@ -3,7 +3,7 @@
  * one in the past deletes. Conditions are checked where the key lives.
  */
 import { after, shaped } from '../../base/later.ts';
-import type { Visible } from '../../updates/update.ts';
+import type { Visible } from '../../model/strings/update.ts';
 import { lookUpAny, update } from '../access.ts';
 import {
   argument,

@@ -5,11 +5,11 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import { recordBytes } from '../../causal/record-codec.ts';
-import { visible } from '../../causal/visible.ts';
-import { type Reply, SimpleString } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import { parseInt64 } from '../../updates/integers.ts';
+import { recordBytes } from '../../model/causal/record-codec.ts';
+import { visible } from '../../model/causal/visible.ts';
+import { parseInt64 } from '../../model/strings/integers.ts';
+import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { glance, isCollection } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';

@@ -1,7 +1,7 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE: one operation for each key named. */
 import { after } from '../../base/later.ts';
-import { SimpleString } from '../../protocol/reply.ts';
-import type { Visible } from '../../updates/update.ts';
+import type { Visible } from '../../model/strings/update.ts';
+import { SimpleString } from '../../redis/resp/reply.ts';
 import { lookUpAny, remove } from '../access.ts';
 import { argument } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';

@@ -7,11 +7,11 @@
 import { own } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
-import type { VersionVector } from '../../causal/record.ts';
-import { visible } from '../../causal/visible.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
-import type { Key } from '../../units/unit.ts';
-import type { Update, Visible } from '../../updates/update.ts';
+import type { VersionVector } from '../../model/causal/record.ts';
+import { visible } from '../../model/causal/visible.ts';
+import type { Update, Visible } from '../../model/strings/update.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
+import type { Key } from '../../replication/transactions/unit.ts';
 import { elementsIn, update } from '../access.ts';
 import { argument, databaseIndex, firstKey, firstTwoKeys, Options } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';

@@ -6,12 +6,12 @@
 import { mapKey, own } from '../../base/bytes.ts';
 import { findsName } from '../../base/glob.ts';
 import { after, type Later } from '../../base/later.ts';
-import { type Page, pageKeysMax } from '../../coordinator/common/coordinator.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
-import { slotCount } from '../../ring/slots.ts';
-import { nextTurn } from '../../runtime/in-turns.ts';
-import { positionStep } from '../../storage/keys.ts';
-import type { Unit } from '../../units/unit.ts';
+import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
+import { type Page, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
+import type { Unit } from '../../replication/transactions/unit.ts';
+import { positionStep } from '../../storage/engine/keys.ts';
 import { argument, clampedInteger, Options, scanCursor } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { readEach } from '../fan-out.ts';

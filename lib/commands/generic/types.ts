@@ -1,6 +1,7 @@
 /** The names of the types, as TYPE and SCAN know them. */
-import type { ElementKind } from '../../storage/element-keys.ts';
-import type { Visible } from '../../updates/update.ts';
+
+import type { Visible } from '../../model/strings/update.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { elementsIn } from '../access.ts';
 
 const collectionTypes: { readonly [kind in ElementKind]: string } = {

@@ -1,9 +1,9 @@
 /** Positions on the earth: members of a sorted set whose scores are grid cells (`cells.ts`). */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import { nullArray, type Reply } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { nullArray, type Reply } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, leadingFlags } from '../arguments.ts';
 import type { Command, Handler, KeyWord } from '../command.ts';
 import {

@@ -4,8 +4,8 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue } from '../../collections/scores.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import { scoreOfValue } from '../../model/collections/scores.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { clampedInteger, double, Options } from '../arguments.ts';
 import { type Position, positionOfScore } from './cells.ts';
 import { readPosition, readUnit } from './measures.ts';

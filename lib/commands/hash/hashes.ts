@@ -2,16 +2,16 @@
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { hashable } from '../../base/hashable.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { Bulk, MapReply, ok, PairsReply } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import { fitsInt64, numberIfExact, parseInt64 } from '../../updates/integers.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { fitsInt64, numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import {
   addLongDoubles,
   formatLongDouble,
   type LongDouble,
   parseLongDouble,
-} from '../../updates/long-double.ts';
+} from '../../model/strings/long-double.ts';
+import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import {

@@ -5,7 +5,7 @@
  */
 import { byteAt } from '../../base/bytes.ts';
 import { after, type Later } from '../../base/later.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { lookUp, lookUpToWrite, update } from '../access.ts';
 import { argument, firstKey } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';

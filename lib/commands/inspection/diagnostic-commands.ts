@@ -1,6 +1,6 @@
 /** MONITOR, SLOWLOG and LATENCY: commands for looking at a server that runs. */
 import { RedisError } from '../../base/errors.ts';
-import { MapReply, noReply, ok, type Reply, Verbatim } from '../../protocol/reply.ts';
+import { MapReply, noReply, ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { integerWithin } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';

@@ -1,5 +1,5 @@
 /** The blocking commands on lists: they wait until a list has an item. */
-import { nullArray } from '../../protocol/reply.ts';
+import { nullArray } from '../../redis/resp/reply.ts';
 import { elementsIn, glance } from '../access.ts';
 import { argument, firstKey } from '../arguments.ts';
 import {

@@ -1,10 +1,14 @@
 /** Commands that change a list elsewhere than at its ends. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { positionAfter, positionBefore, positionBetween } from '../../collections/positions.ts';
-import { ok } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import {
+  positionAfter,
+  positionBefore,
+  positionBetween,
+} from '../../model/collections/positions.ts';
+import { ok } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, clampedInteger, isWord } from '../arguments.ts';
 import { type Call, wallMsOf } from '../command.ts';
 import { changed, type OnElements } from '../elements.ts';

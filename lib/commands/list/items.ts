@@ -4,9 +4,9 @@
  * its value the item.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { positionAfter, positionBefore } from '../../collections/positions.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { positionAfter, positionBefore } from '../../model/collections/positions.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { isWord } from '../arguments.ts';
 import { type Call, wallMsOf } from '../command.ts';
 import { changed, elementsToChange } from '../elements.ts';

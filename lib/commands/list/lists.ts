@@ -1,7 +1,7 @@
 /** Lists: the items of a key are its elements, in the order of their positions. */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { nullArray } from '../../protocol/reply.ts';
+import { nullArray } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, integerWithin } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
 import {

@@ -1,11 +1,11 @@
 /**
  * LMOVE and its like. Where no node owns both lists, the item is taken from the one and pushed to
- * the other. Until it has arrived it counts as on its way to a client (units/parcels.ts): if it
+ * the other. Until it has arrived it counts as on its way to a client (replication/transactions/parcels.ts): if it
  * does not, or the node between them dies, it goes back. So it may be in both lists then, but it is
  * not lost.
  */
 import { mapKey } from '../../base/bytes.ts';
-import { Bulk, type Reply } from '../../protocol/reply.ts';
+import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import { argument, firstTwoKeys } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { sessionOfPeer } from '../delegated.ts';

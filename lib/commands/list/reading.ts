@@ -1,7 +1,7 @@
 /** Commands that show items of a list and leave it as it is. */
 import { mapKey } from '../../base/bytes.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { Bulk } from '../../protocol/reply.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { Bulk } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
 import { bulkOf, type OnElements } from '../elements.ts';
 import { mapPaced, slicePaced } from '../pacing.ts';

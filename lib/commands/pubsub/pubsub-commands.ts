@@ -6,8 +6,8 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import type { Reply } from '../../protocol/reply.ts';
-import type { ClientKind } from '../../pubsub/channels.ts';
+import type { ClientKind } from '../../cluster/pubsub/channels.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 import { argument } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';

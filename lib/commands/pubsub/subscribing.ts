@@ -6,8 +6,8 @@
 import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
-import { PushReply, Replies, type Reply } from '../../protocol/reply.ts';
-import type { ClientKind, ClientSubscriptions } from '../../pubsub/channels.ts';
+import type { ClientKind, ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
+import { PushReply, Replies, type Reply } from '../../redis/resp/reply.ts';
 import type { Handler } from '../command.ts';
 import type { Session } from '../session.ts';
 import { subscriptionsOf, unsubscribe } from '../subscribed.ts';

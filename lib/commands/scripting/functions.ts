@@ -3,7 +3,7 @@ import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { after, type Later } from '../../base/later.ts';
-import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../protocol/reply.ts';
+import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument, isWord, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';

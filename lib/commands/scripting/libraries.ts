@@ -1,7 +1,7 @@
 /** The function libraries of the ring, as the subcommands of FUNCTION read and change them. */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Coordinator } from '../../coordinator/common/coordinator.ts';
+import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call } from '../command.ts';
 import { compiled, functionsDb, type KnownLibrary, type Libraries } from '../function-cache.ts';
 import { isCluster } from '../ports.ts';

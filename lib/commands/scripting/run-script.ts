@@ -7,8 +7,8 @@
 import { isBytes } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
-import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../lua/host.ts';
-import { MemoryWatch } from '../../lua/memory-watch.ts';
+import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
+import { MemoryWatch } from '../../redis/lua/memory-watch.ts';
 import {
   DoubleReply,
   ErrorReply,
@@ -17,8 +17,8 @@ import {
   SetReply,
   SimpleString,
   Verbatim,
-} from '../../protocol/reply.ts';
-import { notHere } from '../../units/unit.ts';
+} from '../../redis/resp/reply.ts';
+import { notHere } from '../../replication/transactions/unit.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import { type Call, drawn, type Handler } from '../command.ts';
 import type { CommandEntry } from '../command-index.ts';

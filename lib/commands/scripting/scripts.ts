@@ -2,9 +2,9 @@
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Script } from '../../lua/host.ts';
-import { sha1 as sha1Of } from '../../lua/sha1.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
+import type { Script } from '../../redis/lua/host.ts';
+import { sha1 as sha1Of } from '../../redis/lua/sha1.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { noOwnerOfAll, refusingApart } from '../apart.ts';
 import { argument, isWord } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';

@@ -5,7 +5,7 @@
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import { MapReply, type Reply, SetReply, SimpleString } from '../../protocol/reply.ts';
+import { MapReply, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import { isWord } from '../arguments.ts';
 import { categoriesOf } from '../categories.ts';
 import type { Call, Command, KeyPositions, KeyWord } from '../command.ts';

@@ -3,7 +3,7 @@ import { bytesOf, textOf } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import { MapReply, ok, type Reply } from '../../protocol/reply.ts';
+import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command } from '../command.ts';
 import { helpSubcommand } from '../help.ts';
 import { isEnabledFor } from './protected-actions.ts';

@@ -6,7 +6,7 @@
  */
 import { after, type Later } from '../../base/later.ts';
 import { humanSize } from '../../base/units.ts';
-import { type Reply, Verbatim } from '../../protocol/reply.ts';
+import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { Call } from '../command.ts';
 import { type InfoFields, isCluster } from '../ports.ts';
 import { redisVersion } from '../redis-version.ts';

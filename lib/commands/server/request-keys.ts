@@ -1,6 +1,6 @@
 /** COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a request, and what it does with them. */
 import { RedisError } from '../../base/errors.ts';
-import { type Reply, SetReply, SimpleString } from '../../protocol/reply.ts';
+import { type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Call } from '../command.ts';
 import { type CommandEntry, countedKeys } from '../command-index.ts';
 import { accessTo } from '../key-access.ts';

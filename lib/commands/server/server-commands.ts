@@ -1,7 +1,7 @@
 /** Commands about the node: INFO, TIME, ROLE, DEBUG SLEEP, REPLICAOF NO ONE. */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later } from '../../base/later.ts';
-import { type Reply, SimpleString } from '../../protocol/reply.ts';
+import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { isWord } from '../arguments.ts';
 import { type Call, type Command, drawn } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';

@@ -8,7 +8,7 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
-import { ErrorReply, type Reply } from '../../protocol/reply.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 

@@ -2,8 +2,8 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { hashable } from '../../base/hashable.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { type Reply, SetReply } from '../../protocol/reply.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { argument, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { difference } from '../difference.ts';

@@ -2,9 +2,9 @@
  * The order in which sets show their members: as they came, but small sets of integers from the
  * lowest to the highest, because Redis keeps those sorted and programs have come to rely on it.
  */
-import type { Element } from '../../collections/ordering.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
-import { fitsInt64 } from '../../updates/integers.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { fitsInt64 } from '../../model/strings/integers.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 
 /** The default of Redis' `set-max-intset-entries`. */
 const integersMax = 512;

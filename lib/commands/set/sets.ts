@@ -1,8 +1,8 @@
 /** Sets: the members of a key are the names of its elements, which have no values. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { Bulk, type Reply, SetReply } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, clampedInteger, firstTwoKeys, integer64 } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import {

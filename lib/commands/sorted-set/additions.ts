@@ -1,9 +1,9 @@
 /** ZADD and ZINCRBY: members get scores, under conditions. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import { DoubleReply, type Reply } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, double, leadingFlags } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { changed, elementsToChange } from '../elements.ts';

@@ -5,10 +5,10 @@
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { hashable } from '../../base/hashable.ts';
-import { scoreOfValue, valueOfScore } from '../../collections/scores.ts';
-import { Bulk, DoubleReply, PairsReply, type Reply } from '../../protocol/reply.ts';
-import { elementKinds } from '../../storage/element-keys.ts';
-import type { Visible } from '../../updates/update.ts';
+import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import type { Visible } from '../../model/strings/update.ts';
+import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
+import { elementKinds } from '../../storage/engine/element-keys.ts';
 import { isCollection } from '../access.ts';
 import { argument, clampedInteger, double, integerWithin, Options } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';

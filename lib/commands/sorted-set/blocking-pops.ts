@@ -1,5 +1,5 @@
 /** The blocking commands on sorted sets: they wait until a sorted set has a member. */
-import { nullArray } from '../../protocol/reply.ts';
+import { nullArray } from '../../redis/resp/reply.ts';
 import { popsFromCountedKeys, popsFromKeys } from '../blocking.ts';
 import type { Command, Handler } from '../command.ts';
 import { checked } from '../elements.ts';

@@ -5,9 +5,9 @@
 import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../collections/ordering.ts';
-import type { Ranked } from '../../collections/ranked.ts';
-import { valueOfScore } from '../../collections/scores.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import type { Ranked } from '../../model/collections/ranked.ts';
+import { valueOfScore } from '../../model/collections/scores.ts';
 import { clampedInteger } from '../arguments.ts';
 
 /** From one rank up to, not including, another; empty if that is not higher. */

@@ -1,8 +1,8 @@
 /** Commands on single members, random ones, and ZSCAN. */
 import { mapKey } from '../../base/bytes.ts';
 import { doubleText } from '../../base/double-text.ts';
-import { scoreOfValue } from '../../collections/scores.ts';
-import { Bulk } from '../../protocol/reply.ts';
+import { scoreOfValue } from '../../model/collections/scores.ts';
+import { Bulk } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger } from '../arguments.ts';
 import type { Handler } from '../command.ts';
 import { bulkOf, changed, namesFrom, type OnElements, scans } from '../elements.ts';

@@ -1,9 +1,9 @@
 /** ZPOPMIN, ZPOPMAX and ZMPOP; the blocking forms wait for what `popFrom` and `popFirst` find. */
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Element } from '../../collections/ordering.ts';
-import { nullArray, type Reply } from '../../protocol/reply.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { nullArray, type Reply } from '../../redis/resp/reply.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, integerWithin } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { countedKeys } from '../command-index.ts';

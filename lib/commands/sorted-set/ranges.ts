@@ -1,7 +1,7 @@
 /** ZRANGE and its older forms, ZRANGESTORE, and what counts or removes a range. */
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../collections/ordering.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, clampedInteger, firstTwoKeys, Options } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import {

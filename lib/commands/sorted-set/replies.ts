@@ -1,7 +1,7 @@
 /** Members and their scores as Redis shows them. */
-import type { Element } from '../../collections/ordering.ts';
-import { scoreOfValue } from '../../collections/scores.ts';
-import { Bulk, DoubleReply, PairsReply, type Reply } from '../../protocol/reply.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { scoreOfValue } from '../../model/collections/scores.ts';
+import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Call } from '../command.ts';
 import { mapPaced } from '../pacing.ts';
 

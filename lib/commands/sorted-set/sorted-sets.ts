@@ -1,6 +1,6 @@
 /**
  * Sorted sets: the members of a key are the names of its elements, and their scores the values
- * (`collections/scores.ts`), so that the order of the values is that of the set.
+ * (`model/collections/scores.ts`), so that the order of the values is that of the set.
  */
 import type { Command } from '../command.ts';
 import { byName, checked, reads, readsByName, writes } from '../elements.ts';

@@ -1,4 +1,4 @@
-import type { Reply } from '../../protocol/reply.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
 import { type Command, wallMsOf } from '../command.ts';
 import { countLook } from '../elements.ts';

@@ -1,5 +1,5 @@
 /** How entries come to the consumers of a group. */
-import { nullArray, type Reply } from '../../protocol/reply.ts';
+import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
 import { entryReply } from './on-stream.ts';
 import { advanced } from './progress.ts';

@@ -1,6 +1,6 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 import { RedisError } from '../../base/errors.ts';
-import { nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import { type Command, drawn, wallMsOf } from '../command.ts';
 import { wrongArgumentCount } from '../errors.ts';

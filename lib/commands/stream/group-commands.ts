@@ -1,7 +1,7 @@
 /** Groups and what is pending in them: XGROUP, XACK, XPENDING. */
 import { fromMapKey } from '../../base/bytes.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
-import { nullArray, ok, type Reply } from '../../protocol/reply.ts';
+import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, isWord, Options } from '../arguments.ts';
 import { type Command, wallMsOf } from '../command.ts';
 import { countLook } from '../elements.ts';

@@ -1,7 +1,7 @@
 /** XINFO: what is known of a stream, its groups and their consumers. */
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { MapReply, type Reply } from '../../protocol/reply.ts';
+import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import { clampedInteger, Options } from '../arguments.ts';
 import { type Command, wallMsOf } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';

@@ -3,7 +3,7 @@
  * mistake in them is told whatever the key holds, as in Redis.
  */
 import { mapKey } from '../../base/bytes.ts';
-import type { Reply } from '../../protocol/reply.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 import { argument } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
 import { changed, countLook, elementsAt, together } from '../elements.ts';

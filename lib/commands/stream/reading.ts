@@ -5,8 +5,8 @@
 
 import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { GroupedReply, nullArray, type Reply } from '../../protocol/reply.ts';
-import { lineOfGroup } from '../../units/waiting-room.ts';
+import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
+import { lineOfGroup } from '../../replication/transactions/waiting-room.ts';
 import { elementsIn, glance } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
 import { beforeWait, blocking, type EndOfWait } from '../blocking.ts';

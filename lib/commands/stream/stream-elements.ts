@@ -23,7 +23,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../storage/element-keys.ts';
+import type { Element } from '../../storage/engine/element-keys.ts';
 import { lowestId, type StreamId } from './stream-id.ts';
 
 const roles = { facts: 1, group: 2, consumer: 3, pending: 4, entry: 128 } as const;

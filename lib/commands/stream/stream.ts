@@ -1,6 +1,6 @@
 /** A stream as commands see and change it, over the elements of its key. */
-import type { Element } from '../../collections/ordering.ts';
-import type { KeyElements } from '../../units/key-elements.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Extent } from './progress.ts';
 import {
   behind,

@@ -5,9 +5,9 @@
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Later, shaped } from '../../base/later.ts';
-import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
-import type { Reply } from '../../protocol/reply.ts';
-import { int64Min, parseInteger } from '../../updates/integers.ts';
+import { int64Min, parseInteger } from '../../model/strings/integers.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
+import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import { update } from '../access.ts';
 import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';

@@ -6,7 +6,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { glance, update } from '../access.ts';
 import { noOwnerOfAll, refuseApart } from '../apart.ts';
 import { argument, ownAll } from '../arguments.ts';

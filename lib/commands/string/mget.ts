@@ -8,9 +8,9 @@
  */
 import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
-import { AggregateHeader, noReply, Replies, type Reply } from '../../protocol/reply.ts';
-import { replyBytes } from '../../protocol/reply-size.ts';
-import { nextTurn } from '../../runtime/in-turns.ts';
+import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { AggregateHeader, noReply, Replies, type Reply } from '../../redis/resp/reply.ts';
+import { replyBytes } from '../../redis/resp/reply-size.ts';
 import { bytesOrNull, lookUpAny, readString } from '../access.ts';
 import type { Call, Handler } from '../command.ts';
 import { largeRequestArguments } from '../dispatch.ts';

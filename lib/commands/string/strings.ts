@@ -4,10 +4,10 @@
  * from the state before and after.
  */
 import { after, shaped } from '../../base/later.ts';
-import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
-import { ok, type Reply } from '../../protocol/reply.ts';
-import type { Update } from '../../updates/update.ts';
-import { unconditionally } from '../../updates/update.ts';
+import type { Update } from '../../model/strings/update.ts';
+import { unconditionally } from '../../model/strings/update.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
+import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import {
   bytesOrNull,
   counted,

@@ -2,9 +2,9 @@
 import { copied, emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, shaped } from '../../base/later.ts';
-import type { UpdateResult } from '../../coordinator/common/coordinator.ts';
-import { MapReply, type Reply } from '../../protocol/reply.ts';
-import type { Visible } from '../../updates/update.ts';
+import type { Visible } from '../../model/strings/update.ts';
+import { MapReply, type Reply } from '../../redis/resp/reply.ts';
+import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import { isCollection, lookUp, lookUpAny, update } from '../access.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';

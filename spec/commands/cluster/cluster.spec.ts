@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { clusterCommands } from '../../../lib/commands/cluster/cluster.ts';
 import type { Command } from '../../../lib/commands/command.ts';
-import { Prepared, type Reply } from '../../../lib/protocol/reply.ts';
-import { OutputPages, ReplyWriter } from '../../../lib/protocol/resp-writer.ts';
-import type { Layout } from '../../../lib/ring/layout.ts';
-import { type SlotMap, type SlotMapMember, slotMapOf } from '../../../lib/ring/slot-map.ts';
+import type { Layout } from '../../../lib/model/ring/layout.ts';
+import { type SlotMap, type SlotMapMember, slotMapOf } from '../../../lib/model/ring/slot-map.ts';
+import { Prepared, type Reply } from '../../../lib/redis/resp/reply.ts';
+import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(40)) as [

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MemberView } from '../../../lib/commands/ports.ts';
-import type { Reply } from '../../../lib/protocol/reply.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 
 const member = (id: string, state: MemberView['state'] = 'up'): MemberView => ({

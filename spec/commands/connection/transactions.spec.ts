@@ -4,7 +4,7 @@ import { Deferred } from '../../../lib/base/later.ts';
 import type { Command } from '../../../lib/commands/command.ts';
 import { watchedKeysMax } from '../../../lib/commands/connection/transactions.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
-import type { Reply } from '../../../lib/protocol/reply.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('MULTI', () => {

@@ -7,7 +7,7 @@ import type { Command, Handler } from '../../../lib/commands/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { Overlap } from '../../../lib/commands/dispatch.ts';
 import { errorPrefixes } from '../../../lib/commands/error-prefixes.ts';
-import type { Reply } from '../../../lib/protocol/reply.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 
 /** A command for the purpose of one spec. */

@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { MemberView } from '../../../lib/commands/ports.ts';
-import type { Reply } from '../../../lib/protocol/reply.ts';
-import { OutputPages, ReplyWriter } from '../../../lib/protocol/resp-writer.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
 import { CommandBench } from '../../support/command-bench.ts';
 
 const selfId = '1'.repeat(40);

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { MapReply, type Reply, SetReply } from '../../../lib/protocol/reply.ts';
+import { MapReply, type Reply, SetReply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 import { root } from '../../support/root.ts';
 

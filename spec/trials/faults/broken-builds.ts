@@ -13,12 +13,12 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'a write is acknowledged as soon as one node has it',
     edits: [
       {
-        file: 'lib/coordinator/common/put-core.ts',
+        file: 'lib/replication/coordinator/common/put-core.ts',
         find: 'this.#w = w;',
         replace: 'this.#w = Math.min(1, w);',
       },
       {
-        file: 'lib/coordinator/writes/bundled-writes.ts',
+        file: 'lib/replication/coordinator/writes/bundled-writes.ts',
         find: 'Math.min(this.#needs.w, this.#owners.length)',
         replace: 'Math.min(1, this.#needs.w)',
       },
@@ -29,7 +29,7 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'a node drops what it kept for another one as soon as that is back',
     edits: [
       {
-        file: 'lib/handoff/handoff.ts',
+        file: 'lib/replication/handoff/handoff.ts',
         find: 'await pushSynced(this.#parts, place, record, to);',
         replace: 'await pushSynced(this.#parts, place, record, to.slice(0, 0));',
       },
@@ -40,7 +40,7 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'of concurrent values the latest is kept, and the others go',
     edits: [
       {
-        file: 'lib/causal/record.ts',
+        file: 'lib/model/causal/record.ts',
         find: '  const unchanged =\n    vv === a.vv &&',
         replace:
           '  siblings.sort((x, y) => y.order - x.order).splice(1);\n' +
@@ -52,24 +52,28 @@ export const brokenBuilds: readonly Mutant[] = [
     name: 'tombstones-by-age',
     why: 'each node forgets a delete after five seconds, whatever node is away',
     edits: [
-      { file: 'lib/antientropy/reaper.ts', find: 'if (!ring.isWhole || ', replace: 'if (' },
       {
-        file: 'lib/antientropy/reaper.ts',
+        file: 'lib/replication/antientropy/reaper.ts',
+        find: 'if (!ring.isWhole || ',
+        replace: 'if (',
+      },
+      {
+        file: 'lib/replication/antientropy/reaper.ts',
         find: 'await this.#owners.agreed(owners, some);',
         replace: 'some;',
       },
       {
-        file: 'lib/antientropy/reaper.ts',
+        file: 'lib/replication/antientropy/reaper.ts',
         find: 'system.clock.monotonicMs() - this.#ports.waitMs;',
         replace: 'system.clock.monotonicMs() - 5000;',
       },
       {
-        file: 'lib/antientropy/reaper.ts',
+        file: 'lib/replication/antientropy/reaper.ts',
         find: 'const answers = await this.#owners.askAll(holders, kind, [], here);',
         replace: 'const answers: readonly Buffer[] = [];',
       },
       {
-        file: 'lib/antientropy/reaper.ts',
+        file: 'lib/replication/antientropy/reaper.ts',
         find: 'await this.#owners.askAll(batch.owners, syncKinds.forget, still, here);',
         replace:
           'await this.#owners.askAll(batch.owners, syncKinds.forget, still, here).catch(() => []);',

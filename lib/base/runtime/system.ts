@@ -1,0 +1,83 @@
+/** The real clock, timers, random numbers and hashes. Only `launch/` imports this file. */
+import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { performance } from 'node:perf_hooks';
+import realTimers from 'node:timers';
+import { crc32 } from 'node:zlib';
+import { readU48 } from '../bytes.ts';
+import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './ports.ts';
+
+// As they are at the load: tests of a program that embeds a node may put false ones in their place.
+const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = realTimers;
+
+const clock: Clock = {
+  wallMs: Date.now,
+  monotonicMs: performance.now.bind(performance),
+  processorMs: () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
+};
+
+const timers: Timers = {
+  after: (delayMs, run) => timer(setTimeout(run, delayMs), clearTimeout),
+  every: (periodMs, run) => timer(setInterval(run, periodMs), clearInterval),
+  soon: (run) => void setImmediate(run),
+};
+
+function timer<T>(handle: T, clear: (handle: T) => void): Timer {
+  return { cancel: () => clear(handle) };
+}
+
+/**
+ * Reads random bytes from the operating system by the page, because a call for each number takes 2
+ * us.
+ */
+class SystemRandom implements Random {
+  readonly #pageBytes = 4096;
+  #page = Buffer.alloc(0);
+  #at = 0;
+
+  u48(): number {
+    const at = this.#take(6);
+    return readU48(this.#page, at);
+  }
+
+  bytes(count: number): Buffer {
+    return count > this.#pageBytes / 4 ? randomBytes(count) : this.#piece(count);
+  }
+
+  /** 48 random bits against at most 31: the bias is below 2^-17. */
+  below(below: number): number {
+    return this.u48() % below;
+  }
+
+  #piece(count: number): Buffer {
+    const at = this.#take(count);
+    return Buffer.from(this.#page.subarray(at, at + count));
+  }
+
+  /** Where so many unused bytes begin in the page. */
+  #take(count: number): number {
+    if (this.#at + count > this.#page.length) {
+      this.#page = randomBytes(this.#pageBytes);
+      this.#at = 0;
+    }
+    this.#at += count;
+    return this.#at - count;
+  }
+}
+
+const hashes: Hashes = {
+  hmacSha256: (key, ...parts) => {
+    const mac = createHmac('sha256', key);
+    for (const part of parts) mac.update(part);
+    return mac.digest();
+  },
+  sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  crc32: (bytes, seed = 0) => crc32(bytes, seed),
+  equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
+};
+
+export function realSystem(log: Log): System {
+  return { clock, timers, random: new SystemRandom(), log, hashes };
+}

@@ -1,0 +1,231 @@
+/**
+ * How the members of a ring agree on its next layout, so that two operators on two sides of a split
+ * cannot make two different ones (rule: layout agreement). There is one ballot for each version
+ * number: the members of version v vote on v+1, a majority decides. Requests never wait for it.
+ *
+ * A member's promises and accepted proposals are on its disk before it answers, and stay there
+ * after the decision, so a member that has forgotten the decision cannot vote against it. A member
+ * that has accepted a proposal and hears of no decision completes the ballot itself, so a proposer
+ * that dies leaves nothing undecided.
+ */
+import { assert } from '../../base/assert.ts';
+import { RedisError } from '../../base/errors.ts';
+import { after, Deferred, type Later, nothing } from '../../base/later.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
+import { encodeLayout, type Layout } from '../../model/ring/layout.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { noMember } from '../gossip/peer-kinds.ts';
+import type { PeerId, Transport } from '../transport/transport.ts';
+import { type Acceptor, accept, freshAcceptor, promise } from './ballot-core.ts';
+import {
+  type BallotAnswer,
+  type BallotRequest,
+  type BallotState,
+  decodeRequest,
+  decodeState,
+  encodeAnswer,
+  encodeRequest,
+  encodeState,
+  type Proposal,
+} from './ballot-messages.ts';
+import { readKept, sealKept, writeSynced } from './kept-rows.ts';
+import { membershipKinds } from './peer-kinds.ts';
+import { answerTimeoutMs, changeInProgress, Proposing } from './proposing.ts';
+import { ballotRow } from './ring-rows.ts';
+
+export interface BallotsOptions {
+  readonly self: PeerId;
+  /** The newest layout; `busy` while two are active. */
+  current(): { readonly layout: Layout; readonly busy: boolean };
+  /**
+   * The proposal is decided for the next version. Settles when it is on the disk; may be called
+   * twice.
+   */
+  decided(proposal: Proposal): Later<void>;
+  /** A peer knows newer layouts than this node. */
+  behind(peer: PeerId): void;
+  /** A peer lacks this node's newest layout. */
+  ahead(peer: PeerId): void;
+}
+
+const finishAfterMs = 5000;
+/** A random delay, so that the members that accepted a proposal do not all complete it at once. */
+const finishSpreadMs = 2000;
+
+export class Ballots {
+  readonly #store: Store;
+  readonly #transport: Transport;
+  readonly #system: System;
+  readonly #options: BallotsOptions;
+  /** The promises and accepted proposal of this node; on the disk, or being written. */
+  #state: BallotState = { version: 0, ...freshAcceptor };
+  #decided: Proposal | undefined;
+  #proposing: Proposing | undefined;
+  #finishTimer: Timer | undefined;
+  #isRunning = false;
+
+  constructor(store: Store, transport: Transport, system: System, options: BallotsOptions) {
+    this.#store = store;
+    this.#transport = transport;
+    this.#system = system;
+    this.#options = options;
+  }
+
+  /** Call it before `start`. Throws an IdentityError if the stored promises cannot be read. */
+  async restore(): Promise<void> {
+    const state = await readKept(this.#store, ballotRow, decodeState, this.#system);
+    if (state !== undefined) this.#state = state;
+  }
+
+  start(): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#transport.handle(membershipKinds.ballot, ({ from, body }) => this.#hear(from, body));
+    this.#finishLater();
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    this.#finishTimer?.cancel();
+    this.#proposing?.stop();
+  }
+
+  /**
+   * Settles with the proposal that is decided for the next version, which may be another member's
+   * (see its id), once it is adopted here. Fails with a RedisError: CLUSTERDOWN or ERR if nothing
+   * has happened, UNCERTAIN if it still may.
+   */
+  propose(proposal: Proposal): Deferred<Proposal> {
+    const outcome = new Deferred<Proposal>();
+    const { layout, busy } = this.#options.current();
+    const isLate = proposal.layout.version !== layout.version + 1;
+    if (busy || isLate || this.#proposing !== undefined || !this.#isRunning) {
+      outcome.fail(new RedisError(changeInProgress));
+    } else if (!layout.members.includes(this.#options.self)) {
+      outcome.fail(new RedisError('ERR this node is no member of the ring'));
+    } else {
+      outcome.follow(() => this.#agree(proposal, layout.members));
+    }
+    return outcome;
+  }
+
+  async #agree(wanted: Proposal, acceptors: readonly PeerId[]): Promise<Proposal> {
+    const { self } = this.#options;
+    const proposing = new Proposing(this.#transport, this.#system, wanted, {
+      self,
+      acceptors,
+      decision: () => this.#decisionOf(wanted),
+      promisedRound: () => this.#acceptorOf(wanted.layout.version).promised.round,
+      vote: (request) => this.#vote(self, request),
+      behind: (peer) => this.#options.behind(peer),
+      ahead: (peer) => this.#options.ahead(peer),
+    });
+    this.#proposing = proposing;
+    try {
+      const decided = await proposing.run();
+      this.#tell(decided, acceptors);
+      await this.#adopt(decided);
+      return decided;
+    } finally {
+      this.#proposing = undefined;
+    }
+  }
+
+  /** Best effort: a member that misses this sees in pings that there is a newer layout. */
+  #tell(decided: Proposal, before: readonly PeerId[]): void {
+    const { version, members } = decided.layout;
+    const body = encodeRequest({ kind: 'decided', version, proposal: decided });
+    for (const peer of new Set([...before, ...members])) {
+      if (peer === this.#options.self) continue;
+      this.#transport
+        .call(peer, membershipKinds.ballot, body, answerTimeoutMs)
+        .listen(nothing, nothing);
+    }
+  }
+
+  #hear(from: PeerId, body: Buffer): Later<Buffer> {
+    const { layout } = this.#options.current();
+    if (!layout.members.includes(from)) throw new RedisError(noMember);
+    if (!this.#isRunning) throw new RedisError('ERR this node takes no part in ballots');
+    const request = decodeRequest(body);
+    if (request.kind !== 'decided') return after(this.#vote(from, request), encodeAnswer);
+    if (request.version > layout.version + 1) this.#options.behind(from);
+    return after(this.#adopt(request.proposal), () =>
+      encodeAnswer({ kind: 'yes', accepted: undefined }),
+    );
+  }
+
+  /**
+   * Adopts the decision if it is for the next version. An older one has been adopted already;
+   * before a newer one this node lacks a layout.
+   */
+  #adopt(decided: Proposal): Later<void> {
+    if (decided.layout.version !== this.#options.current().layout.version + 1) return undefined;
+    this.#decided = decided;
+    return this.#options.decided(decided);
+  }
+
+  /** Answers as an acceptor. */
+  #vote(from: PeerId, request: BallotRequest): Later<BallotAnswer> {
+    const { version } = request;
+    const { layout, busy } = this.#options.current();
+    if (version > layout.version + 1) {
+      this.#options.behind(from);
+      return { kind: 'older' };
+    }
+    if (version <= layout.version || version < this.#state.version) {
+      if (version <= layout.version) this.#options.ahead(from);
+      return { kind: 'newer' };
+    }
+    if (busy) throw new RedisError(changeInProgress);
+    return this.#answer(request);
+  }
+
+  #answer(request: BallotRequest): Later<BallotAnswer> {
+    assert(request.kind !== 'decided', 'a decision needs no vote');
+    const { version } = request;
+    const acceptor = this.#acceptorOf(version);
+    const isPrepare = request.kind === 'prepare';
+    const next = isPrepare ? promise(acceptor, request.ballot) : accept(acceptor, request.vote);
+    if (next === undefined) return { kind: 'no', round: acceptor.promised.round };
+    this.#state = { version, ...next };
+    if (!isPrepare) this.#finishLater();
+    const accepted = isPrepare ? acceptor.accepted : undefined;
+    const rows = sealKept(ballotRow, encodeState(this.#state), this.#system);
+    return writeSynced(this.#store, rows).then(() => ({ kind: 'yes', accepted }));
+  }
+
+  #acceptorOf(version: number): Acceptor<Proposal> {
+    return this.#state.version === version ? this.#state : freshAcceptor;
+  }
+
+  /** 'forgotten': this node knows only later decisions. */
+  #decisionOf(wanted: Proposal): Proposal | 'another' | 'forgotten' | undefined {
+    const { version } = wanted.layout;
+    if (this.#decided?.layout.version === version) return this.#decided;
+    const { layout } = this.#options.current();
+    if (layout.version < version) return undefined;
+    if (layout.version > version) return 'forgotten';
+    return encodeLayout(layout).equals(encodeLayout(wanted.layout)) ? wanted : 'another';
+  }
+
+  /** The proposal that this node has accepted and that is not decided. */
+  #open(): Proposal | undefined {
+    const { version, accepted } = this.#state;
+    const isOpen = version === this.#options.current().layout.version + 1;
+    return isOpen ? accepted?.value : undefined;
+  }
+
+  #finishLater(): void {
+    if (!this.#isRunning || this.#finishTimer !== undefined || this.#open() === undefined) return;
+    const { timers, random, log } = this.#system;
+    this.#finishTimer = timers.after(finishAfterMs + random.below(finishSpreadMs), () => {
+      this.#finishTimer = undefined;
+      const open = this.#open();
+      if (open === undefined) return;
+      log.notice('completes a change of the ring', { version: open.layout.version });
+      const again = (): void => this.#finishLater();
+      this.propose(open).listen(again, again);
+    });
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Introductions: a node that connects to another one introduces itself, and the other one answers
+ * in kind (request `who`). Incoming introductions go to the current phase of this node.
+ */
+import { assert } from '../../base/assert.ts';
+import { CodecError } from '../../base/byte-reader.ts';
+import { RedisError } from '../../base/errors.ts';
+import { after, type Deferred, type Later, nothing } from '../../base/later.ts';
+import { pause, type System } from '../../base/runtime/ports.ts';
+import {
+  type PeerAddress,
+  PeerError,
+  type PeerId,
+  type Transport,
+} from '../transport/transport.ts';
+import {
+  type DiscoveryReply,
+  type DiscoveryRequest,
+  decodeDiscoveryReply,
+  decodeDiscoveryRequest,
+  encodeDiscoveryReply,
+  encodeDiscoveryRequest,
+  unavailable,
+} from './discovery-messages.ts';
+import { IdentityError } from './identity.ts';
+import {
+  decodeIntroduction,
+  decodeJoin,
+  decodeOffer,
+  encodeIntroduction,
+  type Introduction,
+  type JoinRequest,
+} from './introduction.ts';
+import { membershipKinds } from './peer-kinds.ts';
+import type { RingMembership } from './ring-rows.ts';
+import { nameOfAddress } from './seeds.ts';
+
+/** A phase of a node: it waits for a ring (`gathering.ts`) or has one (`keeper.ts`). */
+export interface Phase {
+  /** `address`: the dialled address, if this node dialled. */
+  introduction(to: PeerId, address?: PeerAddress): Introduction;
+  heard(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void;
+  /** A dialled address has led to this peer. */
+  connected?(peer: PeerId, address: PeerAddress): void;
+  /** A peer that listens at `address` has introduced itself over its own link. */
+  contacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
+  discover?(from: PeerId, request: DiscoveryRequest): Later<DiscoveryReply>;
+  gone(peer: PeerId): void;
+  ownAddress(address: PeerAddress): void;
+  offered(from: PeerId, offer: RingMembership): Later<Buffer>;
+  /**
+   * `fromHost`: the host of the sender, which is the joining node or a member that passes its
+   * request on.
+   */
+  joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer>;
+}
+
+const whoTimeoutMs = 1000;
+/** The peer may sync its disk before it answers. */
+const discoverTimeoutMs = 5000;
+const findTimeoutMs = 3000;
+const findPeriodMs = 20;
+
+export class Introductions {
+  readonly #transport: Transport;
+  #phase: Phase | undefined;
+  /** Peers that can be asked, and the address that led to each. */
+  readonly #connected = new Map<PeerId, PeerAddress>();
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Starts a phase, and asks all connected peers to introduce themselves again. */
+  enter(phase: Phase): void {
+    this.#phase = phase;
+    for (const peer of this.#connected.keys()) this.ask(peer).listen(nothing, nothing);
+  }
+
+  /** Call it in the first phase, before the transport starts. */
+  listen(): void {
+    this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
+      const { isProposal, address } = readOrRefuse(() => decodeDiscoveryRequest(body));
+      const request = { isProposal, address: senderAddress(address, fromHost) };
+      return after(this.#current.discover?.(from, request) ?? unavailable, encodeDiscoveryReply);
+    });
+    this.#transport.handle(membershipKinds.who, ({ from, fromHost, body }) => {
+      const said = readOrRefuse(() => decodeIntroduction(body));
+      const { host, peerPort: port } = said.facts;
+      this.#current.contacted?.(from, said, senderAddress({ host, port }, fromHost));
+      this.#current.heard(from, said, undefined);
+      return encodeIntroduction(this.#current.introduction(from));
+    });
+    this.#transport.handle(membershipKinds.offer, ({ from, body }) =>
+      this.#current.offered(
+        from,
+        readOrRefuse(() => decodeOffer(Buffer.from(body))),
+      ),
+    );
+    this.#transport.handle(membershipKinds.join, ({ from, fromHost, body }) =>
+      this.#current.joins(
+        readOrRefuse(() => decodeJoin(body)),
+        from,
+        fromHost,
+      ),
+    );
+    this.#transport.onConnected((peer, address) => {
+      this.#connected.set(peer, address);
+      this.#current.connected?.(peer, address);
+      this.#introduce(peer);
+    });
+    this.#transport.onDisconnected((peer) => {
+      this.#connected.delete(peer);
+      this.#current.gone(peer);
+    });
+    this.#transport.onOwnAddress((address) => this.#current.ownAddress(address));
+  }
+
+  /** Repeats the introduction until the peer has answered or is gone. */
+  #introduce(peer: PeerId): void {
+    this.ask(peer).listen(nothing, (error) => {
+      const isLost = error instanceof PeerError && error.code === 'timeout';
+      if (isLost && this.#connected.has(peer)) this.#introduce(peer);
+    });
+  }
+
+  /** Settles once the phase has heard the answer. */
+  ask(peer: PeerId): Deferred<void> {
+    const body = encodeIntroduction(this.#current.introduction(peer, this.#connected.get(peer)));
+    return this.#transport.call(peer, membershipKinds.who, body, whoTimeoutMs).then((answer) => {
+      this.#current.heard(peer, decodeIntroduction(answer), this.#connected.get(peer));
+    });
+  }
+
+  /** Older versions refuse this request. Their introduction alone shows that they are empty. */
+  discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply> {
+    const body = encodeDiscoveryRequest(request);
+    return this.#transport
+      .call(peer, membershipKinds.discover, body, discoverTimeoutMs)
+      .then(decodeDiscoveryReply, (error: unknown) => {
+        if (!(error instanceof PeerError) || error.code !== 'refused') throw error;
+        return { isAvailable: true, contacts: [] };
+      });
+  }
+
+  /** The peer at an address; undefined if none with this cluster-name answers within a moment. */
+  async find(address: PeerAddress, { timers, clock }: System): Promise<PeerId | undefined> {
+    const name = nameOfAddress(address);
+    const endAtMs = clock.monotonicMs() + findTimeoutMs;
+    this.#transport.dial(address);
+    for (;;) {
+      for (const [peer, dialled] of this.#connected) {
+        if (nameOfAddress(dialled) === name) return peer;
+      }
+      if (clock.monotonicMs() >= endAtMs) {
+        this.#transport.forget(address);
+        return undefined;
+      }
+      await pause(timers, findPeriodMs);
+    }
+  }
+
+  get #current(): Phase {
+    assert(this.#phase !== undefined, 'a phase has been entered');
+    return this.#phase;
+  }
+}
+
+/** A node that listens on all interfaces announces no host. */
+function senderAddress({ host, port }: PeerAddress, fromHost: string): PeerAddress {
+  return { host: host || fromHost.replace(/^::ffff:/, ''), port };
+}
+
+/** Decodes a message; one that cannot be read is refused, and is no fault of this node. */
+function readOrRefuse<T>(decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    const isTheirs = error instanceof CodecError || error instanceof IdentityError;
+    throw isTheirs ? new RedisError(`ERR ${error.message}`) : error;
+  }
+}

@@ -1,0 +1,179 @@
+import { isUnavailable, RedisError } from '../../base/errors.ts';
+import { Deferred } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { type Change, nextLayout, type Plan, planOf } from '../../model/ring/changes.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import type { Member, Verdict } from '../gossip/member.ts';
+import type { PeerId } from '../transport/transport.ts';
+import { type Proposal, proposalIdBytes } from './ballot-messages.ts';
+import type { Ballots } from './ballots.ts';
+import { changeInProgress } from './proposing.ts';
+import type { Topology } from './topology.ts';
+
+export interface RingChangesPorts {
+  readonly system: System;
+  readonly topology: Topology;
+  readonly ballots: Ballots;
+  /** This node's own verdict, within a second. */
+  verdict(id: PeerId): Verdict;
+  /** The state that the members agree on by gossip. */
+  gossiped(id: PeerId): Verdict;
+}
+
+export class RingChanges {
+  readonly #ports: RingChangesPorts;
+
+  constructor(ports: RingChangesPorts) {
+    this.#ports = ports;
+  }
+
+  /** Whether a change is under way that can end, because no member that it needs is dead. */
+  get isBusy(): boolean {
+    const { topology, gossiped } = this.#ports;
+    if (!topology.isChanging) return false;
+    const needed = topology.layouts.flatMap(({ members }) => members);
+    const isDead = (id: PeerId): boolean => !topology.isRemoved(id) && gossiped(id) === 'down';
+    return !needed.some(isDead);
+  }
+
+  /**
+   * This and the following methods settle once the change is agreed, and fail with a RedisError.
+   */
+  leave(node: string): Deferred<void> {
+    return this.#change(() => ({ kind: 'leave', id: this.#memberOf(node).id }));
+  }
+
+  weight(node: string, weight: number): Deferred<void> {
+    return this.#change(() => ({ kind: 'weight', id: this.#memberOf(node).id, weight }));
+  }
+
+  /** `force`: if there is no majority, remove without it. */
+  remove(node: string, force: boolean): Deferred<void> {
+    const change = (): Change => {
+      const { id, name } = this.#removableOf(node);
+      if (id === this.#ports.topology.selfId || this.#ports.gossiped(id) !== 'down') {
+        throw new RedisError(`ERR ${name} is alive: let it leave, or stop it first`);
+      }
+      return { kind: 'remove', id };
+    };
+    const agreed = this.#change(change);
+    if (!force) return agreed;
+    return agreed.then(undefined, (error: unknown) => {
+      if (!isUnavailable(error)) throw error;
+      const { topology, system } = this.#ports;
+      const { layout, members } = this.#proposal([change()]);
+      system.log.warning('a member is removed without a majority', { node });
+      return topology.adopt(layout, members);
+    });
+  }
+
+  /** What a change would move. Throws a RedisError. */
+  plan(change: PlannedChange): Plan {
+    const { newest } = this.#ports.topology;
+    return planOf(newest, this.#layoutAfter([this.#resolved(change)]));
+  }
+
+  #resolved(change: PlannedChange): Change {
+    if (change.kind === 'remove') return { ...change, id: this.#removableOf(change.node).id };
+    if (change.kind !== 'join') return { ...change, id: this.#memberOf(change.node).id };
+    const { hashes } = this.#ports.system;
+    const id = hashes.sha256(Buffer.from(change.name)).subarray(0, 20).toString('hex');
+    return { kind: 'join', candidate: { id, weight: change.weight, zone: change.zone } };
+  }
+
+  #memberOf(node: string): Member {
+    const member = this.called(node, (id) => this.#ports.topology.isActive(id));
+    if (member === undefined) throw new RedisError(`ERR no member is called '${node}'`);
+    return member;
+  }
+
+  /** A node that died while it was leaving, or else a member. */
+  #removableOf(node: string): Member {
+    return this.called(node, (id) => this.isDeadLeaver(id)) ?? this.#memberOf(node);
+  }
+
+  /** The node with this name or id, among those that are meant. Throws if there are several. */
+  called(node: string, isMeant: (id: PeerId) => boolean): Member | undefined {
+    const { members } = this.#ports.topology;
+    const found = members.filter(({ id, name }) => (id === node || name === node) && isMeant(id));
+    if (found.length < 2) return found[0];
+    const ids = found.map(({ id }) => id).join(', ');
+    throw new RedisError(`ERR several members are called '${node}': name one by its id (${ids})`);
+  }
+
+  /** Whether the node is in no layout any more, and died before it had said that it left. */
+  isDeadLeaver(id: PeerId): boolean {
+    const { topology, gossiped } = this.#ports;
+    return topology.isKnown(id) && !topology.isActive(id) && gossiped(id) === 'down';
+  }
+
+  #change(make: () => Change): Deferred<void> {
+    return this.agree(() => [make()], []);
+  }
+
+  /**
+   * Settles once the changes are agreed. `news`: the facts of nodes that are not members yet.
+   */
+  agree(make: () => readonly Change[], news: readonly Member[]): Deferred<void> {
+    const { ballots } = this.#ports;
+    const refused = new Deferred<void>();
+    try {
+      const changes = make();
+      if (this.isBusy) throw new RedisError(changeInProgress);
+      // Several members may be dead, so giving one up does not wait for the others.
+      const givesUp = changes.every(({ kind }) => kind === 'remove' || kind === 'replace');
+      if (!givesUp) this.refuseWhileDown();
+      const proposal = this.#proposal(changes, news);
+      return ballots.propose(proposal).then((decided) => {
+        if (!decided.id.equals(proposal.id)) throw new RedisError(changeInProgress);
+      });
+    } catch (error) {
+      refused.fail(error);
+      return refused;
+    }
+  }
+
+  /** Refuses a change while a member is down, because it would wait for that member. */
+  refuseWhileDown(): void {
+    const { topology, verdict } = this.#ports;
+    for (const { id, name } of topology.members) {
+      const isNeeded = topology.isActive(id) && id !== topology.selfId;
+      if (!isNeeded || verdict(id) !== 'down') continue;
+      throw new RedisError(
+        `CLUSTERDOWN ${name} is down: start, replace (--replace-node ${name}) or remove it first`,
+      );
+    }
+  }
+
+  #proposal(changes: readonly Change[], news: readonly Member[] = []): Proposal {
+    const { system, topology } = this.#ports;
+    const layout = this.#layoutAfter(changes);
+    const facts = new Map([...topology.members, ...news].map((member) => [member.id, member]));
+    const members = layout.members.flatMap((id, index) => {
+      const member = facts.get(id);
+      return member === undefined ? [] : { ...member, weight: layout.weights[index] ?? 1 };
+    });
+    return { id: system.random.bytes(proposalIdBytes), layout, members };
+  }
+
+  #layoutAfter(changes: readonly Change[]): Layout {
+    const { newest, identity } = this.#ports.topology;
+    try {
+      return nextLayout(newest, changes, identity.n);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      throw new RedisError(`ERR ${error.message}`);
+    }
+  }
+}
+
+/** What DYN.RING PLAN asks about; `node`: its name or id. */
+export type PlannedChange =
+  | { readonly kind: 'leave' | 'remove'; readonly node: string }
+  | { readonly kind: 'weight'; readonly node: string; readonly weight: number }
+  | {
+      readonly kind: 'join';
+      readonly name: string;
+      readonly weight: number;
+      readonly zone: string;
+    };

@@ -1,0 +1,104 @@
+/**
+ * What members say to each other of channels. Both messages begin with their place in the order of
+ * their sender, so that one that was overtaken, on another link, is dropped:
+ *
+ *   u48 process | varint number
+ *
+ *   subscriptions   u8 begins (1: forget what you knew of me) | entries
+ *                   an entry: u8 1 | u8 kind | varint clients | name
+ *   publish         entries: u8 1 | u8 kind | channel | message
+ *
+ * A 0 ends the entries. Names and messages have their length before them.
+ */
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { type ChannelKind, channelKinds, type TargetKind } from './channels.ts';
+
+/** Where a message stands among those that one process has sent. */
+export interface Place {
+  readonly process: number;
+  readonly number: number;
+}
+
+export interface Wanted {
+  readonly kind: ChannelKind;
+  readonly name: Buffer;
+  readonly clients: number;
+}
+
+export interface Subscriptions {
+  readonly place: Place;
+  readonly begins: boolean;
+  readonly wanted: readonly Wanted[];
+}
+
+const usualBytes = 256;
+
+export function encodeSubscriptions({ place, begins, wanted }: Subscriptions): Buffer {
+  const writer = beginMessage(place).byte(begins ? 1 : 0);
+  for (const { kind, name, clients } of wanted) {
+    writer.byte(1).byte(channelKinds.indexOf(kind)).varint(clients).text(name);
+  }
+  return writer.byte(0).done();
+}
+
+/** Throws a CodecError. Names are views of `body`. */
+export function decodeSubscriptions(body: Buffer): Subscriptions {
+  const reader = new ByteReader('subscriptions', body);
+  const place = readPlace(reader);
+  const begins = reader.byte() === 1;
+  const wanted: Wanted[] = [];
+  while (reader.byte() === 1) {
+    const kind = readKind(reader);
+    const clients = reader.varint();
+    wanted.push({ kind, name: reader.bytes(reader.varint()), clients });
+  }
+  reader.finish();
+  return { place, begins, wanted };
+}
+
+/** Messages are written as they are published; the sender ends with `endMessages`. */
+export function beginMessage({ process, number }: Place): ByteWriter {
+  return new ByteWriter(usualBytes).u48(process).varint(number);
+}
+
+export function addMessage(
+  writer: ByteWriter,
+  kind: TargetKind,
+  channel: Buffer,
+  message: Buffer,
+): void {
+  writer.byte(1).byte(channelKinds.indexOf(kind)).text(channel).text(message);
+}
+
+export function endMessages(writer: ByteWriter): Buffer {
+  return writer.byte(0).done();
+}
+
+/** Throws a CodecError, before anything is handed on. What is handed on are views of `body`. */
+export function decodeMessages(body: Buffer): {
+  readonly place: Place;
+  readonly messages: readonly (readonly [TargetKind, channel: Buffer, message: Buffer])[];
+} {
+  const reader = new ByteReader('published messages', body);
+  const place = readPlace(reader);
+  const messages: (readonly [TargetKind, Buffer, Buffer])[] = [];
+  while (reader.byte() === 1) {
+    const kind = readKind(reader);
+    if (kind === 'pattern') throw reader.error('names a pattern as a channel');
+    const channel = reader.bytes(reader.varint());
+    messages.push([kind, channel, reader.bytes(reader.varint())]);
+  }
+  reader.finish();
+  return { place, messages };
+}
+
+function readPlace(reader: ByteReader): Place {
+  return { process: reader.u48(), number: reader.varint() };
+}
+
+function readKind(reader: ByteReader): ChannelKind {
+  const kind = channelKinds[reader.byte()];
+  if (kind === undefined) throw reader.error('has an unknown kind of channel');
+  return kind;
+}

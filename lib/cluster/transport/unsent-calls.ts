@@ -1,0 +1,58 @@
+/**
+ * Calls that are made while a broken link is dialled again. They are sent once it is ready; until
+ * then the peer has certainly not seen them.
+ */
+import { Deferred } from '../../base/later.ts';
+import { unansweredCallsMax } from './limits.ts';
+import { PeerError, type PeerErrorCode } from './transport.ts';
+
+interface UnsentCall {
+  readonly kind: number;
+  readonly body: Buffer;
+  readonly deadlineAtMs: number;
+  readonly answer: Deferred<Buffer>;
+}
+
+export class UnsentCalls {
+  #calls: UnsentCall[] = [];
+
+  add(kind: number, body: Buffer, deadlineAtMs: number): Deferred<Buffer> {
+    const answer = new Deferred<Buffer>();
+    if (this.#calls.length < unansweredCallsMax) {
+      this.#calls.push({ kind, body, deadlineAtMs, answer });
+    } else answer.fail(new PeerError('overloaded'));
+    return answer;
+  }
+
+  /** Fails the calls that are due. Returns the earliest deadline of the others. */
+  expire(nowMs: number): number {
+    const due = this.#calls.filter(({ deadlineAtMs }) => deadlineAtMs <= nowMs);
+    this.#calls = this.#calls.filter(({ deadlineAtMs }) => deadlineAtMs > nowMs);
+    failAll(due, 'unreachable');
+    return this.#calls.reduce(
+      (earliestAtMs, { deadlineAtMs }) => Math.min(earliestAtMs, deadlineAtMs),
+      Number.POSITIVE_INFINITY,
+    );
+  }
+
+  /** `call`: as `Dialler.call`. */
+  send(call: (kind: number, body: Buffer, deadlineAtMs: number) => Deferred<Buffer>): void {
+    for (const { kind, body, deadlineAtMs, answer } of this.#take()) {
+      answer.follow(() => call(kind, body, deadlineAtMs));
+    }
+  }
+
+  drop(): void {
+    failAll(this.#take(), 'unreachable');
+  }
+
+  #take(): readonly UnsentCall[] {
+    const calls = this.#calls;
+    this.#calls = [];
+    return calls;
+  }
+}
+
+function failAll(calls: readonly UnsentCall[], code: PeerErrorCode): void {
+  for (const { answer } of calls) answer.fail(new PeerError(code));
+}

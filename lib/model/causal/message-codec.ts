@@ -1,0 +1,34 @@
+/**
+ * Version vectors and records as parts of messages. A record has its stored form.
+ *
+ *   version vector = varint n | n times (actor (6 bytes) | stamp (7 bytes))
+ */
+import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
+import type { ByteWriter } from '../../base/byte-writer.ts';
+import type { Dot, Record, VersionVector } from './record.ts';
+import { dotBytes, recordBytes, writeRecord } from './record-codec.ts';
+import { isDot, makeVersionVector } from './version-vector.ts';
+
+export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWriter {
+  writer.varint(vv.length);
+  for (const { actor, stamp } of vv) writer.u48(actor).stamp(stamp);
+  return writer;
+}
+
+/** Accepts the dots in any order. Throws a CodecError. */
+export function readVersionVector(reader: ByteReader): VersionVector {
+  const count = reader.varint();
+  reader.need(count * dotBytes);
+  if (count === 1) return [readDot(reader)];
+  return makeVersionVector(Array.from({ length: count }, () => readDot(reader)));
+}
+
+function readDot(reader: ByteReader): Dot {
+  const dot = { actor: reader.u48(), stamp: reader.stamp() };
+  if (!isDot(dot)) throw new CodecError('a version vector has a bad dot');
+  return dot;
+}
+
+export function addRecord(writer: ByteWriter, record: Record): ByteWriter {
+  return writer.fill(recordBytes(record), (target, at) => writeRecord(target, at, record));
+}

@@ -1,0 +1,367 @@
+/**
+ * The stored and sent form of a record. Canonical: equal records are equal bytes, and every other
+ * way to write the same record is refused, so bytes may be compared and hashed in place of records.
+ *
+ *   u8      format version, 1
+ *   varint  actors n, varint siblings m
+ *   n times actor (6 bytes) | stamp (7 bytes)                      the version vector
+ *   m times varint place of its actor in the vector | stamp (7) | u8 kind and flags
+ *           | order (7) if it is not the stamp | expireAtMs (7) if not 0
+ *           | varint length | bytes
+ *
+ * Integers are big-endian, varints LEB128 in their shortest form. The common record (one actor, one
+ * sibling that never expires) costs 25 bytes beside its value. A plain GET needs only the winner:
+ * `peekWinner` finds it without building anything.
+ */
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
+import {
+  byteAt,
+  copyInto,
+  readStamp,
+  readU48,
+  room,
+  stampBytes,
+  varintBytes,
+  writeStamp,
+  writeU48,
+  writeVarint,
+} from '../../base/bytes.ts';
+import {
+  type Dot,
+  faultOf,
+  type Record,
+  type Sibling,
+  type SiblingKind,
+  type Stamp,
+  siblingKind,
+  type VersionVector,
+} from './record.ts';
+
+export const recordFormat = 1;
+export const actorBytes = 6;
+export const dotBytes = actorBytes + stampBytes;
+/** The shortest sibling, with an empty value: place, stamp, kind and flags, length. */
+const siblingBytesMin = 1 + stampBytes + 1 + 1;
+
+/** The kinds, by code. */
+const kinds: readonly (SiblingKind | undefined)[] = Array.from({ length: 64 }, (_, code) =>
+  Object.values(siblingKind).find((kind) => kind === code),
+);
+
+/** The kind has the lower six bits, the flags the upper two. */
+export const kindMask = 63;
+const hasOrder = 64;
+export const hasExpiry = 128;
+
+/** Exactly what `writeRecord` will write. */
+export function recordBytes({ vv, siblings }: Record): number {
+  let total = 1 + varintBytes(vv.length) + varintBytes(siblings.length) + vv.length * dotBytes;
+  for (const sibling of siblings) {
+    const length = sibling.bytes.length;
+    total += varintBytes(placeOf(vv, sibling.dot)) + stampBytes + 1 + varintBytes(length) + length;
+    if (sibling.order !== sibling.dot.stamp) total += stampBytes;
+    if (sibling.expireAtMs !== 0) total += stampBytes;
+  }
+  return total;
+}
+
+/** The record in its stored form. */
+export function encodeRecord(record: Record): Buffer {
+  const bytes = room(recordBytes(record));
+  writeRecord(bytes, 0, record);
+  return bytes;
+}
+
+/** Returns the offset behind the record. The values are copied. */
+export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Record): number {
+  target[offset] = recordFormat;
+  let at = writeVarint(target, vv.length, offset + 1);
+  at = writeVarint(target, siblings.length, at);
+  at = writeDots(target, vv, at);
+  for (const sibling of siblings) at = writeSibling(target, at, vv, sibling);
+  return at;
+}
+
+export function writeDots(target: Buffer, vv: VersionVector, offset: number): number {
+  let at = offset;
+  for (const { actor, stamp } of vv) {
+    at = writeStamp(target, stamp, writeU48(target, actor, at));
+  }
+  return at;
+}
+
+/** Checks nothing; the caller does (`faultOf`). */
+export function readDot(source: Buffer, offset: number): Dot {
+  return {
+    actor: readU48(source, offset),
+    stamp: readStamp(source, offset + actorBytes),
+  };
+}
+
+/**
+ * Reads the record that fills `source` from `start` to `end`. Its values are views of `source`.
+ * Throws a CodecError; never allocates by a length that the bytes only announce.
+ */
+export function decodeRecord(source: Buffer, start = 0, end: number = source.length): Record {
+  const reader = new ByteReader('a record', source, start, end);
+  checkFormat(reader.byte());
+  const actors = reader.varint();
+  const count = reader.varint();
+  reader.need(actors * dotBytes + count * siblingBytesMin);
+  const vv = readDots(reader, actors);
+  const siblings = new Array<Sibling>(count);
+  for (let at = 0; at < count; at += 1) siblings[at] = readSibling(reader, vv);
+  reader.finish();
+  const record = { vv, siblings };
+  const fault = faultOf(record);
+  if (fault !== undefined) throw new CodecError(fault);
+  return record;
+}
+
+/** Reads the version vector alone. For bytes that this node wrote and whose checksum holds. */
+export function decodeVersionVector(source: Buffer, start: number): VersionVector {
+  const reader = new ByteReader('a record', source, start, source.length);
+  checkFormat(reader.byte());
+  const actors = reader.varint();
+  reader.varint();
+  return readDots(reader, actors);
+}
+
+/** Makes the array with its final length, because one that grows reserves room for many. */
+function readDots(reader: ByteReader, count: number): VersionVector {
+  const dots = new Array<Dot>(count);
+  for (let at = 0; at < count; at += 1) dots[at] = dotFrom(reader);
+  return dots;
+}
+
+/** Filled by `peekWinner` and reused. If there are no siblings, only `siblings` is valid. */
+export interface WinnerView {
+  siblings: number;
+  dotActor: number;
+  dotStamp: number;
+  order: number;
+  kind: number;
+  expireAtMs: number;
+  /** The value is source[valueStart .. valueEnd). */
+  valueStart: number;
+  valueEnd: number;
+}
+
+export function newWinnerView(): WinnerView {
+  return {
+    siblings: 0,
+    dotActor: 0,
+    dotStamp: 0,
+    order: 0,
+    kind: 0,
+    expireAtMs: 0,
+    valueStart: 0,
+    valueEnd: 0,
+  };
+}
+
+/**
+ * Finds the sibling that `winner` does. For bytes that this
+ * node wrote and whose checksum holds: apart from the format nothing is checked.
+ */
+export function peekWinner(source: Buffer, start: number, into: WinnerView): WinnerView {
+  checkFormat(byteAt(source, start));
+  const actors = varintAt(source, start + 1);
+  const countAt = start + 1 + varintBytes(actors);
+  into.siblings = varintAt(source, countAt);
+  const vvAt = countAt + varintBytes(into.siblings);
+  let at = vvAt + actors * dotBytes;
+  for (let index = 0; index < into.siblings; index += 1) {
+    const place = varintAt(source, at);
+    at += varintBytes(place);
+    const actor = readU48(source, vvAt + place * dotBytes);
+    const stamp = readStamp(source, at);
+    const flags = byteAt(source, at + stampBytes);
+    at += stampBytes + 1;
+    const order = (flags & hasOrder) === 0 ? stamp : readStamp(source, at);
+    if ((flags & hasOrder) !== 0) at += stampBytes;
+    const expireAtMs = (flags & hasExpiry) === 0 ? 0 : readStamp(source, at);
+    if ((flags & hasExpiry) !== 0) at += stampBytes;
+    const length = varintAt(source, at);
+    at += varintBytes(length);
+    const kind = flags & kindMask;
+    if (index === 0 || wins(kind, expireAtMs, order, stamp, actor, into)) {
+      into.dotActor = actor;
+      into.dotStamp = stamp;
+      into.order = order;
+      into.kind = kind;
+      into.expireAtMs = expireAtMs;
+      into.valueStart = at;
+      into.valueEnd = at + length;
+    }
+    at += length;
+  }
+  return into;
+}
+
+/**
+ * The state of a record: its version vector and the dots of its siblings. It leaves out the values,
+ * because a dot names one value.
+ */
+export function stateOf({ vv, siblings }: Record): Buffer {
+  let total = varintBytes(vv.length) + vv.length * dotBytes;
+  for (const { dot } of siblings) total += varintBytes(placeOf(vv, dot)) + stampBytes;
+  const bytes = room(total);
+  let at = writeDots(bytes, vv, writeVarint(bytes, vv.length, 0));
+  for (const { dot } of siblings) {
+    at = writeStamp(bytes, dot.stamp, writeVarint(bytes, placeOf(vv, dot), at));
+  }
+  return bytes;
+}
+
+/** The most bytes that `peekState` may write. */
+export function stateBytes(source: Buffer, start: number): number {
+  const actors = varintAt(source, start + 1);
+  const siblings = varintAt(source, start + 1 + varintBytes(actors));
+  const placeBytes = varintBytes(actors);
+  return placeBytes + actors * dotBytes + siblings * (placeBytes + stampBytes);
+}
+
+/**
+ * As `stateOf`, of a record in its stored form, as a flush leaves it (`withoutFlushed`).
+ * Returns the offset behind them, or `offset` itself if the flush hides the whole record. For bytes
+ * that this node wrote and whose checksum holds; `target` must have room for `stateBytes`.
+ */
+export function peekState(
+  source: Buffer,
+  start: number,
+  flushStamp: Stamp,
+  target: Buffer,
+  offset: number,
+): number {
+  checkFormat(byteAt(source, start));
+  const actors = varintAt(source, start + 1);
+  const countAt = start + 1 + varintBytes(actors);
+  const siblings = varintAt(source, countAt);
+  const vvAt = countAt + varintBytes(siblings);
+  const vvEnd = vvAt + actors * dotBytes;
+  let known = false;
+  for (let at = vvAt; at < vvEnd && !known; at += dotBytes) {
+    known = !isFlushed(source, at + actorBytes, flushStamp);
+  }
+  let to = copyBytes(source, vvAt, vvEnd, target, writeVarint(target, actors, offset));
+  let at = vvEnd;
+  for (let index = 0; index < siblings; index += 1) {
+    const placeAt = at;
+    at += varintBytes(varintAt(source, at)) + stampBytes;
+    const dotEnd = at;
+    const flags = byteAt(source, at);
+    at += 1;
+    const orderAt = (flags & hasOrder) === 0 ? dotEnd - stampBytes : at;
+    if ((flags & hasOrder) !== 0) at += stampBytes;
+    if ((flags & hasExpiry) !== 0) at += stampBytes;
+    const length = varintAt(source, at);
+    at += varintBytes(length) + length;
+    if (isFlushed(source, orderAt, flushStamp)) continue;
+    known = true;
+    to = copyBytes(source, placeAt, dotEnd, target, to);
+  }
+  return known || flushStamp === 0 ? to : offset;
+}
+
+/** Compares the stamp at `stampAt`. Reads nothing if the database was never flushed, as most. */
+function isFlushed(source: Buffer, stampAt: number, flushStamp: Stamp): boolean {
+  return flushStamp !== 0 && readStamp(source, stampAt) <= flushStamp;
+}
+
+/** Copies a few bytes, faster than a method of Buffer would. */
+function copyBytes(source: Buffer, from: number, end: number, target: Buffer, to: number): number {
+  for (let at = from; at < end; at += 1) target[to + at - from] = source[at] as number;
+  return to + end - from;
+}
+
+function wins(
+  kind: number,
+  expireAtMs: number,
+  order: number,
+  stamp: number,
+  actor: number,
+  best: WinnerView,
+): boolean {
+  const { collection } = siblingKind;
+  if (kind !== best.kind && (kind === collection || best.kind === collection)) {
+    return kind === collection;
+  }
+  if (kind === collection && expireAtMs !== best.expireAtMs) {
+    return expireAtMs === 0 || (best.expireAtMs !== 0 && expireAtMs > best.expireAtMs);
+  }
+  if (order !== best.order) return order > best.order;
+  if (stamp !== best.dotStamp) return stamp > best.dotStamp;
+  return actor > best.dotActor;
+}
+
+function placeOf(vv: VersionVector, dot: Dot): number {
+  let place = 0;
+  for (const { actor } of vv) {
+    if (actor >= dot.actor) break;
+    place += 1;
+  }
+  return place;
+}
+
+function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling: Sibling): number {
+  const { dot, order, kind, expireAtMs, bytes } = sibling;
+  const ordered = order === dot.stamp ? 0 : hasOrder;
+  const expiring = expireAtMs === 0 ? 0 : hasExpiry;
+  let at = writeStamp(target, dot.stamp, writeVarint(target, placeOf(vv, dot), offset));
+  target[at] = kind | ordered | expiring;
+  at += 1;
+  if (ordered !== 0) at = writeStamp(target, order, at);
+  if (expiring !== 0) at = writeStamp(target, expireAtMs, at);
+  at = writeVarint(target, bytes.length, at);
+  copyInto(target, at, bytes);
+  return at + bytes.length;
+}
+
+function dotFrom(reader: ByteReader): Dot {
+  return { actor: reader.u48(), stamp: reader.stamp() };
+}
+
+function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
+  const entry = vv[reader.varint()];
+  if (entry === undefined) throw new CodecError('a sibling has an actor that its record lacks');
+  const stamp = reader.stamp();
+  const flags = reader.byte();
+  const kind = kindOf(flags & kindMask);
+  const order = (flags & hasOrder) === 0 ? stamp : reader.stamp();
+  if ((flags & hasOrder) !== 0 && order === stamp) throw reader.notCanonical();
+  const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.stamp();
+  if ((flags & hasExpiry) !== 0 && expireAtMs === 0) throw reader.notCanonical();
+  const bytes = reader.bytes(reader.varint());
+  // The newest write of an actor shares the dot of the vector, which saves an object.
+  const dot = stamp === entry.stamp ? entry : { actor: entry.actor, stamp };
+  return { dot, order, kind, expireAtMs, bytes };
+}
+
+function kindOf(code: number): SiblingKind {
+  const kind = kinds[code];
+  if (kind !== undefined) return kind;
+  throw new CodecError(`sibling kind ${code} is not known to this version`);
+}
+
+function checkFormat(format: number): void {
+  if (format === recordFormat) return;
+  throw new CodecError(`record format ${format} is not known to this version`);
+}
+
+/** For canonical bytes only: the length of the varint is taken from `varintBytes`. */
+function varintAt(source: Buffer, offset: number): number {
+  let value = byteAt(source, offset);
+  if (value < 128) return value;
+  let scale = 1;
+  let at = offset;
+  let byte = value;
+  value &= 127;
+  while (byte >= 128) {
+    at += 1;
+    scale *= 128;
+    byte = byteAt(source, at);
+    value += (byte & 127) * scale;
+  }
+  return value;
+}

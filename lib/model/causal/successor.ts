@@ -1,0 +1,159 @@
+/**
+ * The fast path for the usual write: one new value that supersedes everything the replica holds. It
+ * is recognised and made in the encoded form (`record-codec.ts`), without building a Record. If
+ * another node coordinated the write, its bytes replace the held ones as they are; if this node
+ * does, the new bytes are made from the held ones.
+ */
+import {
+  copyInto,
+  readStamp,
+  readU48,
+  stampBytes,
+  u48Max,
+  varintBytes,
+  writeStamp,
+  writeVarint,
+} from '../../base/bytes.ts';
+import { type Actor, type Dot, type Stamp, siblingKind } from './record.ts';
+import { actorBytes, dotBytes, hasExpiry, readDot, recordFormat } from './record-codec.ts';
+
+/** The vector begins behind the format and two varints of one byte each. */
+const vectorAt = 3;
+/** Records with longer vectors are decoded, so that storage/replica/crowded-records.ts sees them. */
+const actorsMost = 10;
+const expiringValue = siblingKind.value | hasExpiry;
+
+/**
+ * Returns the stamp of the value in `incoming`, a record from another node, if it is a usual write
+ * over the record that begins at `start` of `held` (undefined: nothing is held). Returns 0 if it is
+ * not, and both must be decoded.
+ */
+export function successorStamp(incoming: Buffer, held: Buffer | undefined, start: number): Stamp {
+  const actors = incoming[1] ?? 0;
+  const siblingAt = vectorAt + actors * dotBytes;
+  const isUsual = incoming[0] === recordFormat && actors > 0 && actors <= actorsMost;
+  if (!isUsual || incoming[2] !== 1 || !endsInValue(incoming, siblingAt)) return 0;
+  const heldActors = held === undefined ? 0 : (held[start + 1] ?? 0);
+  // The vector begins at `vectorAt` only if the number of siblings takes one byte.
+  if (heldActors > actors || (held?.[start + 2] ?? 0) > 127) return 0;
+  const place = incoming[siblingAt] ?? 0;
+  const stamp = readStamp(incoming, siblingAt + 1);
+  let heldAt = start + vectorAt;
+  const heldEnd = heldAt + heldActors * dotBytes;
+  let previous = -1;
+  for (let index = 0; index < actors; index += 1) {
+    const at = vectorAt + index * dotBytes;
+    const actor = readU48(incoming, at);
+    const seen = readStamp(incoming, at + actorBytes);
+    if (actor <= previous || seen < 1 || seen > Number.MAX_SAFE_INTEGER) return 0;
+    previous = actor;
+    let known = 0;
+    if (held !== undefined && heldAt < heldEnd && readU48(held, heldAt) === actor) {
+      known = readStamp(held, heldAt + actorBytes);
+      heldAt += dotBytes;
+    }
+    if (known > seen) return 0;
+    if (index === place && (stamp > seen || stamp <= known)) return 0;
+  }
+  return heldAt === heldEnd && place < actors ? stamp : 0;
+}
+
+/**
+ * True if the sibling is a plain value without an order of its own that fills the rest of the
+ * bytes.
+ */
+function endsInValue(bytes: Buffer, siblingAt: number): boolean {
+  const kindAt = siblingAt + 1 + stampBytes;
+  let at = kindAt + 1;
+  if (bytes[kindAt] === expiringValue) {
+    const expireAtMs = readStamp(bytes, at);
+    if (!(expireAtMs > 0 && expireAtMs <= u48Max)) return false;
+    at += stampBytes;
+  } else if (bytes[kindAt] !== siblingKind.value) return false;
+  let length = 0;
+  for (let scale = 1; ; scale *= 128) {
+    const byte = bytes[at];
+    if (byte === undefined || scale >= 2 ** 35 || (byte === 0 && scale > 1)) return false;
+    length += (byte & 127) * scale;
+    at += 1;
+    if (byte < 128) return at + length === bytes.length;
+  }
+}
+
+/** When the value of a usual write expires; 0: never. */
+export function expiryIn(record: Buffer): number {
+  const kindAt = vectorAt + (record[1] ?? 0) * dotBytes + 1 + stampBytes;
+  return record[kindAt] === expiringValue ? readStamp(record, kindAt + 1) : 0;
+}
+
+/** When the one value expires that a record of this node's own making has; 0: never, or others. */
+export function soleExpiry(record: Buffer): number {
+  const isUsual = (record[1] ?? 0) <= actorsMost && record[2] === 1;
+  return isUsual ? expiryIn(record) : 0;
+}
+
+/** The newest write that a record has seen, if it knows one actor and its one value expires. */
+export function soleDot(record: Buffer): Dot | undefined {
+  return record[1] === 1 && soleExpiry(record) !== 0 ? readDot(record, vectorAt) : undefined;
+}
+
+/** The highest stamp in the vector of a usual write. */
+export function newestSeen(record: Buffer): Stamp {
+  const end = vectorAt + (record[1] ?? 0) * dotBytes;
+  let newest = 0;
+  for (let at = vectorAt + actorBytes; at < end; at += dotBytes) {
+    newest = Math.max(newest, readStamp(record, at));
+  }
+  return newest;
+}
+
+/** A plain write over a record of this node's own making. */
+export interface PlainWrite {
+  /** The place of its actor in the vector, from `placeOfActor`. */
+  readonly place: number;
+  readonly stamp: Stamp;
+  /** Wall clock, ms; 0 = never. */
+  readonly expireAtMs: number;
+  readonly bytes: Buffer;
+}
+
+/**
+ * The place of this actor in the vector of the record at `start` of `held`. -1 if it is not there
+ * with a stamp up to `last`, or the record is not from a usual write.
+ */
+export function placeOfActor(held: Buffer, start: number, actor: Actor, last: Stamp): number {
+  const actors = held[start + 1] ?? 0;
+  if (actors > actorsMost || (held[start + 2] ?? 0) > 127) return -1;
+  for (let place = 0; place < actors; place += 1) {
+    const at = start + vectorAt + place * dotBytes;
+    if (readU48(held, at) === actor) return readStamp(held, at + actorBytes) <= last ? place : -1;
+  }
+  return -1;
+}
+
+/** Exactly what `writeSuccessor` will write. */
+export function successorBytes(held: Buffer, start: number, write: PlainWrite): number {
+  const { expireAtMs, bytes } = write;
+  const vectorEnd = vectorAt + (held[start + 1] ?? 0) * dotBytes;
+  const expiryBytes = expireAtMs === 0 ? 0 : stampBytes;
+  return vectorEnd + 1 + stampBytes + 1 + expiryBytes + varintBytes(bytes.length) + bytes.length;
+}
+
+/** Writes the record in which the new value replaces all values held. */
+export function writeSuccessor(
+  target: Buffer,
+  offset: number,
+  held: Buffer,
+  start: number,
+  { place, stamp, expireAtMs, bytes }: PlainWrite,
+): void {
+  const vectorEnd = vectorAt + (held[start + 1] ?? 0) * dotBytes;
+  for (let at = 0; at < vectorEnd; at += 1) target[offset + at] = held[start + at] as number;
+  target[offset + 2] = 1;
+  writeStamp(target, stamp, offset + vectorAt + place * dotBytes + actorBytes);
+  target[offset + vectorEnd] = place;
+  const kindAt = writeStamp(target, stamp, offset + vectorEnd + 1);
+  target[kindAt] = expireAtMs === 0 ? siblingKind.value : expiringValue;
+  const lengthAt = expireAtMs === 0 ? kindAt + 1 : writeStamp(target, expireAtMs, kindAt + 1);
+  copyInto(target, writeVarint(target, bytes.length, lengthAt), bytes);
+}

@@ -1,0 +1,117 @@
+/** The elements of a usual collection: an object for each, found by its name. */
+import { fetched } from '../../base/prefetch.ts';
+import type { ElementStore } from './element-store.ts';
+import { compareTexts, type Element, type Order, type Ordering, prefixes } from './ordering.ts';
+import { Sampler } from './sampler.ts';
+
+/** What an element takes beside its name and value, roughly. */
+const overheadBytes = 140;
+/** Deleted elements that the sampler may hold, beside as many as there are others. */
+const spareElements = 1000;
+
+interface Changeable extends Element {
+  value: string;
+}
+
+const compares: { readonly [order in Order]: (a: Element, b: Element) => number } = {
+  name: (a, b) => compareTexts(a.name, b.name),
+  value: (a, b) => compareTexts(a.value, b.value) || compareTexts(a.name, b.name),
+};
+
+const itself = (element: Element): Element => element;
+const hasValue = (element: Element, value: string): boolean => element.value === value;
+
+/** Neighbours by rank lie anywhere in memory. */
+function fetch(elements: readonly Element[]): void {
+  let sum = 0;
+  for (const { name } of elements) sum += name.length;
+  fetched(sum);
+}
+
+const orderings = Object.fromEntries(
+  Object.entries(compares).map(([order, compare]) => {
+    const prefixOf = prefixes[order as Order];
+    return [order, { prefixOf, prefixAt: prefixOf, compare, read: itself, hasValue, fetch }];
+  }),
+) as { readonly [order in Order]: Ordering<Changeable> };
+
+export class MapStore implements ElementStore<Changeable> {
+  #byName = new Map<string, Changeable>();
+  #lastSerial = 0;
+  /** An element that has come back is not in its place yet. */
+  #isShuffled = false;
+  /** Made for the first that is drawn at random. */
+  #sampler: Sampler | undefined;
+  #textBytes = 0;
+
+  get size(): number {
+    return this.#byName.size;
+  }
+
+  get bytes(): number {
+    return this.#textBytes + this.size * overheadBytes;
+  }
+
+  find(name: string): Changeable | undefined {
+    return this.#byName.get(name);
+  }
+
+  get(name: string): string | undefined {
+    return this.#byName.get(name)?.value;
+  }
+
+  valueOf({ value }: Element): string {
+    return value;
+  }
+
+  read(element: Changeable): Element {
+    return element;
+  }
+
+  add(element: Element): Changeable {
+    const { serial = this.#lastSerial } = element;
+    if (serial < this.#lastSerial) this.#isShuffled = true;
+    else this.#lastSerial = serial;
+    this.#byName.set(element.name, element);
+    this.#textBytes += element.name.length + element.value.length;
+    this.#sampler?.add(element);
+    if ((this.#sampler?.size ?? 0) > 2 * this.size + spareElements) this.#sampler = undefined;
+    return element;
+  }
+
+  change(element: Changeable, value: string): void {
+    this.#textBytes += value.length - element.value.length;
+    element.value = value;
+  }
+
+  remove(element: Changeable): void {
+    this.#byName.delete(element.name);
+    this.#textBytes -= element.name.length + element.value.length;
+  }
+
+  ordering(order: Order): Ordering<Changeable> {
+    return orderings[order];
+  }
+
+  within(from: number, to: number): readonly Element[] {
+    return [...this].filter(({ hash }) => hash >= from && hash < to);
+  }
+
+  sample(count: number, below: (limit: number) => number): readonly Element[] {
+    this.#sampler ??= new Sampler(this.#byName.values());
+    return this.#sampler.sample(
+      count,
+      below,
+      (element) => this.#byName.get(element.name) === element,
+    );
+  }
+
+  [Symbol.iterator](): IterableIterator<Changeable> {
+    if (this.#isShuffled) {
+      const entries = [...this.#byName].sort(([, a], [, b]) => (a.serial ?? 0) - (b.serial ?? 0));
+      this.#byName = new Map(entries);
+      this.#isShuffled = false;
+    }
+    return this.#byName.values();
+  }
+}

@@ -1,0 +1,364 @@
+/**
+ * Elements in an order, with their ranks: a list of short sorted runs. Finding a place is a binary
+ * search, and adding or removing moves a few dozen neighbours, so a million elements cost little
+ * more than a thousand. Most of the time of a search would go into waiting for memory, so it goes
+ * by numbers that lie side by side (ordering.ts).
+ */
+import { assert } from '../../base/assert.ts';
+import { fetched } from '../../base/prefetch.ts';
+import type { Element, Ordering } from './ordering.ts';
+import { RunningTotals } from './running-totals.ts';
+import { type Sorted, sorted } from './sorting.ts';
+
+/** Places that lie side by side for a run; when all are taken it is split. */
+const runMax = 128;
+/** Places of a run that are taken at first where many elements come at once. */
+const runUsual = 96;
+/** All is laid out anew when there are more places than this for each element, and some. */
+const placesMax = 8;
+/** Numbers in a line of the processor's caches. */
+const lineNumbers = 8;
+
+/** Elements of a range that are fetched at a time. */
+const pageMax = 32;
+
+/** The places from `from` up to, not including, `to` are taken; `start` is the first of all. */
+interface Run {
+  readonly start: number;
+  from: number;
+  to: number;
+}
+
+/** `T` stands for an element where they are kept. */
+export class Ranked<T = unknown> {
+  readonly #ordering: Ordering<T>;
+  /** The elements of all runs, by place. */
+  #items: (T | undefined)[] = [];
+  /** Their prefixes. */
+  #prefixes = new Float64Array(lineNumbers);
+  #runs: Run[] = [];
+  /** The prefix of the last element of each run. */
+  #ends: number[] = [];
+  /** Where runs began that are gone. */
+  #free: number[] = [];
+  /** The running totals of the runs' lengths; undefined after a run has come or gone. */
+  #totals: RunningTotals | undefined;
+  #size = 0;
+
+  constructor(ordering: Ordering<T>) {
+    this.#ordering = ordering;
+  }
+
+  /** Begins with these items, in short steps, between which none of them may change. */
+  static *of<T>(ordering: Ordering<T>, items: Iterable<T>): Generator<void, Ranked<T>> {
+    const ranked = new Ranked(ordering);
+    yield* ranked.#layOut(yield* sorted(ordering, items));
+    return ranked;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** `element`: what the item stands for. */
+  add(item: T, element: Element): void {
+    const prefix = this.#ordering.prefixOf(element);
+    const last = this.#runs.at(-1) ?? this.#begin(0, 0);
+    const first = this.#runs[0] as Run;
+    // Queues change at their ends, which need no search.
+    if (this.#size === 0 || this.#isBefore(last.to - 1, element, prefix)) {
+      this.#addAt(this.#runs.length - 1, last.to, item, prefix);
+    } else if (!this.#isBefore(first.from, element, prefix)) {
+      this.#addAt(0, first.from, item, prefix);
+    } else {
+      const at = this.#runOf(element, prefix);
+      this.#addAt(at, this.#placeIn(this.#runs[at] as Run, element, prefix), item, prefix);
+    }
+  }
+
+  #addAt(at: number, place: number, item: T, prefix: number): void {
+    const { from, to } = this.#runs[at] as Run;
+    this.#size += 1;
+    if (to - from < runMax) this.#insert(at, place, item, prefix);
+    else this.#insert(...this.#split(at, place), item, prefix);
+  }
+
+  /** It must be there, and `element` as it was when it was added. */
+  remove(item: T, element: Element): void {
+    const first = this.#placeOf(0);
+    const last = this.#placeOf(this.#size - 1);
+    if (this.#items[first] === item) this.#removeAt(0, first);
+    else if (this.#items[last] === item) this.#removeAt(this.#runs.length - 1, last);
+    else {
+      const prefix = this.#ordering.prefixOf(element);
+      const at = this.#runOf(element, prefix);
+      const run = this.#runs[at];
+      const place = run === undefined ? -1 : this.#placeIn(run, element, prefix);
+      assert(this.#items[place] === item, 'an element is where its order says');
+      this.#removeAt(at, place);
+    }
+  }
+
+  #removeAt(at: number, place: number): void {
+    const run = this.#runs[at] as Run;
+    this.#size -= 1;
+    if (place - run.from < run.to - 1 - place) {
+      this.#move(run.from, place, 1);
+      this.#items[run.from] = undefined;
+      run.from += 1;
+    } else {
+      this.#move(place + 1, run.to, -1);
+      run.to -= 1;
+      this.#items[run.to] = undefined;
+    }
+    if (run.from === run.to) this.#end(at, run);
+    else {
+      this.#ends[at] = this.#prefixes[run.to - 1] as number;
+      this.#totals?.change(at, -1);
+    }
+    if (this.#items.length > placesMax * (this.#size + runMax)) {
+      const items = this.#runs.flatMap(({ from, to }) => this.#itemsAt(from, to));
+      const prefixes = Float64Array.from(items, (one) => this.#ordering.prefixAt(one));
+      for (const _ of this.#layOut({ items, prefixes }));
+    }
+  }
+
+  /** undefined beyond the ends. */
+  at(rank: number): Element | undefined {
+    if (rank < 0 || rank >= this.#size) return undefined;
+    return this.#ordering.read(this.#items[this.#placeOf(rank)] as T);
+  }
+
+  #placeOf(rank: number): number {
+    if (rank === 0) return (this.#runs[0] as Run).from;
+    if (rank === this.#size - 1) return (this.#runs.at(-1) as Run).to - 1;
+    const at = this.#ranks().placeOf(rank);
+    return (this.#runs[at] as Run).from + rank - this.#ranks().before(at);
+  }
+
+  /** How many elements come before this one, which need not be there itself. */
+  rankOf(element: Element): number {
+    const prefix = this.#ordering.prefixOf(element);
+    const at = this.#runOf(element, prefix);
+    const run = this.#runs[at];
+    if (run === undefined) return this.#size;
+    return this.#ranks().before(at) + this.#placeIn(run, element, prefix) - run.from;
+  }
+
+  /** The elements from one rank up to, not including, another; in reverse: from the last on. */
+  *range(from = 0, to = this.#size, reverse = false): Generator<Element> {
+    for (const page of this.#pages(from, to, reverse)) yield* page;
+  }
+
+  /** The ranks of those with this value, among so many from the first on, or from the last. */
+  *ranksOf(value: string, reverse = false, count = this.#size): Generator<number> {
+    const runs = this.#runs;
+    let passed = 0;
+    for (let at = 0; at < runs.length && passed < count; at += 1) {
+      const { from, to } = runs[reverse ? runs.length - 1 - at : at] as Run;
+      for (let step = 0; step < to - from && passed < count; step += 1, passed += 1) {
+        const item = this.#items[reverse ? to - 1 - step : from + step] as T;
+        if (this.#ordering.hasValue(item, value)) yield reverse ? this.#size - 1 - passed : passed;
+      }
+    }
+  }
+
+  /** As `range`, if all of them are needed. */
+  slice(from: number, to: number, reverse = false): readonly Element[] {
+    const only = to - from === 1 ? this.at(from) : undefined;
+    if (only !== undefined) return [only];
+    const elements: Element[] = [];
+    for (const page of this.#pages(from, to, reverse)) {
+      for (const element of page) elements.push(element);
+    }
+    return elements;
+  }
+
+  *#pages(from: number, to: number, reverse: boolean): Generator<readonly Element[]> {
+    const first = Math.max(from, 0);
+    const last = Math.min(to, this.#size) - 1;
+    if (first > last) return;
+    let at = this.#ranks().placeOf(reverse ? last : first);
+    let run = this.#runs[at] as Run;
+    let place = run.from + (reverse ? last : first) - this.#ranks().before(at);
+    let left = last - first + 1;
+    for (;;) {
+      const count = Math.min(left, pageMax, reverse ? place + 1 - run.from : run.to - place);
+      const start = reverse ? place + 1 - count : place;
+      const page = this.#read(start, start + count);
+      yield reverse ? page.reverse() : page;
+      left -= count;
+      if (left === 0) return;
+      place += reverse ? -count : count;
+      if (place >= run.from && place < run.to) continue;
+      at += reverse ? -1 : 1;
+      run = this.#runs[at] as Run;
+      place = reverse ? run.to - 1 : run.from;
+    }
+  }
+
+  #ranks(): RunningTotals {
+    this.#totals ??= new RunningTotals(this.#runs.map(({ from, to }) => to - from));
+    return this.#totals;
+  }
+
+  #read(from: number, to: number): Element[] {
+    const items = this.#itemsAt(from, to);
+    this.#ordering.fetch(items);
+    return items.map((item) => this.#ordering.read(item));
+  }
+
+  #itemsAt(from: number, to: number): T[] {
+    return this.#items.slice(from, to) as T[];
+  }
+
+  /** All anew; they are in order. */
+  *#layOut({ items, prefixes }: Sorted<T>): Generator<void> {
+    this.#items = [];
+    this.#runs = [];
+    this.#ends = [];
+    this.#free = [];
+    this.#size = items.length;
+    this.#holdPlaces(Math.ceil(items.length / runUsual) * runMax);
+    for (let first = 0; first < items.length; first += runUsual) {
+      const at = this.#runs.length;
+      const run = this.#begin(at, 0);
+      const end = Math.min(first + runUsual, items.length);
+      for (let from = first; from < end; from += 1, run.to += 1) {
+        this.#put(run.to, items[from] as T, prefixes[from] as number);
+      }
+      this.#ends[at] = this.#prefixes[run.to - 1] as number;
+      yield;
+    }
+  }
+
+  /** Whether the element at this place comes before the other one. */
+  #isBefore(place: number, element: Element, prefix: number): boolean {
+    const found = this.#prefixes[place] as number;
+    if (found !== prefix) return found < prefix;
+    return this.#ordering.compare(this.#items[place] as T, element) < 0;
+  }
+
+  /** The first run that does not end before the element. */
+  #runOf(element: Element, prefix: number): number {
+    return firstFrom(this.#ends, 0, this.#ends.length, prefix, (at) => {
+      const last = this.#items[(this.#runs[at] as Run).to - 1] as T;
+      return this.#ordering.compare(last, element) < 0;
+    });
+  }
+
+  /** The first place of a run that is not before the element; `to` if all are. */
+  #placeIn({ from, to }: Run, element: Element, prefix: number): number {
+    const prefixes = this.#prefixes;
+    // All at once, because each step of the search would wait for its own.
+    let sum = 0;
+    for (let at = from; at < to; at += lineNumbers) sum += prefixes[at] as number;
+    fetched(sum);
+    return firstFrom(prefixes, from, to, prefix, (at) => {
+      return this.#ordering.compare(this.#items[at] as T, element) < 0;
+    });
+  }
+
+  /** Puts an element before that at `place`, in a run that has room. */
+  #insert(at: number, place: number, item: T, prefix: number): void {
+    const run = this.#runs[at] as Run;
+    const isFullBehind = run.to === run.start + runMax;
+    if (isFullBehind || (run.from > run.start && place - run.from < run.to - place)) {
+      this.#move(run.from, place, -1);
+      run.from -= 1;
+      this.#put(place - 1, item, prefix);
+    } else {
+      this.#move(place, run.to, 1);
+      run.to += 1;
+      this.#put(place, item, prefix);
+    }
+    this.#ends[at] = this.#prefixes[run.to - 1] as number;
+    this.#totals?.change(at, 1);
+  }
+
+  /** Makes room in a full run; returns the run and the place that `place` has by then. */
+  #split(at: number, place: number): [at: number, place: number] {
+    const run = this.#runs[at] as Run;
+    // At both ends a run is left full: elements come in order there.
+    if (at === this.#runs.length - 1 && place === run.to) {
+      return [at + 1, this.#begin(at + 1, 0).to];
+    }
+    if (at === 0 && place === run.from) return [at, this.#begin(at, runMax).to];
+    const next = this.#begin(at + 1, 0);
+    const cut = run.from + runMax / 2;
+    for (let from = cut; from < run.to; from += 1) {
+      this.#put(next.to, this.#items[from] as T, this.#prefixes[from] as number);
+      this.#items[from] = undefined;
+      next.to += 1;
+    }
+    run.to = cut;
+    this.#ends[at] = this.#prefixes[cut - 1] as number;
+    this.#ends[at + 1] = this.#prefixes[next.to - 1] as number;
+    return place <= cut ? [at, place] : [at + 1, next.from + place - cut];
+  }
+
+  /** A run without elements. The first that it gets goes to this place of it, or before that. */
+  #begin(at: number, place: number): Run {
+    const start = this.#free.pop() ?? this.#runs.length * runMax;
+    const run = { start, from: start + place, to: start + place };
+    this.#runs.splice(at, 0, run);
+    this.#ends.splice(at, 0, 0);
+    this.#totals = undefined;
+    return run;
+  }
+
+  #end(at: number, { start }: Run): void {
+    this.#runs.splice(at, 1);
+    this.#ends.splice(at, 1);
+    this.#free.push(start);
+    this.#totals = undefined;
+  }
+
+  /** Moves the elements from `from` up to, not including, `to` by one place. */
+  #move(from: number, to: number, by: 1 | -1): void {
+    if (from === to) return;
+    this.#holdPlaces(to + 1);
+    const items = this.#items;
+    const prefixes = this.#prefixes;
+    const first = by > 0 ? to : from - 1;
+    for (let count = to - from, at = first; count > 0; count -= 1, at -= by) {
+      items[at] = items[at - by];
+      prefixes[at] = prefixes[at - by] as number;
+    }
+  }
+
+  #put(place: number, item: T, prefix: number): void {
+    this.#holdPlaces(place + 1);
+    this.#items[place] = item;
+    this.#prefixes[place] = prefix;
+  }
+
+  #holdPlaces(count: number): void {
+    if (count <= this.#prefixes.length) return;
+    const longer = new Float64Array(Math.max(count, 2 * this.#prefixes.length));
+    longer.set(this.#prefixes);
+    this.#prefixes = longer;
+  }
+}
+
+/**
+ * The first place from `first` up to, not including, `end` that is not before the prefix;
+ * `isBefore` decides where they are equal.
+ */
+function firstFrom(
+  prefixes: ArrayLike<number>,
+  first: number,
+  end: number,
+  prefix: number,
+  isBefore: (at: number) => boolean,
+): number {
+  let from = first;
+  let to = end;
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    const found = prefixes[middle] as number;
+    if (found < prefix || (found === prefix && isBefore(middle))) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}

@@ -1,0 +1,34 @@
+/**
+ * The scores of sorted sets as values of their elements: 8 bytes as text whose order is the order
+ * of the scores. They are the bytes of the double, the highest first; with the sign bit set for a
+ * positive score, and all bits turned over for a negative one. Part of the stored format.
+ *
+ *   -inf  00 0f ff ff ff ff ff ff       0    80 00 00 00 00 00 00 00
+ *   -1    40 0f ff ff ff ff ff ff       1    bf f0 00 00 00 00 00 00
+ */
+import { textIn } from '../../base/bytes.ts';
+
+const bytes = Buffer.alloc(8);
+const signBit = 0x80;
+
+/** -0 is kept as 0, which is the same score. `score` is a number. */
+export function valueOfScore(score: number): string {
+  bytes.writeDoubleBE(score + 0);
+  turn(byteAt(0) >= signBit);
+  return textIn(bytes, 0, bytes.length);
+}
+
+export function scoreOfValue(value: string): number {
+  for (let at = 0; at < bytes.length; at += 1) bytes[at] = value.charCodeAt(at);
+  turn(byteAt(0) < signBit);
+  return bytes.readDoubleBE();
+}
+
+function turn(isNegative: boolean): void {
+  if (isNegative) for (let at = 0; at < bytes.length; at += 1) bytes[at] = ~byteAt(at);
+  else bytes[0] = byteAt(0) ^ signBit;
+}
+
+function byteAt(at: number): number {
+  return bytes[at] as number;
+}

@@ -1,0 +1,47 @@
+/**
+ * Where a key lies on the ring. The hash space is Redis Cluster's: CRC16/XMODEM of the key, or of
+ * its hash tag (the text between the first `{` and the next `}`, if not empty), modulo 16384. Keys
+ * that share a tag share a slot. A partition is a run of 16384/Q slots (Dynamo 6.2, strategy 3).
+ */
+import { assert } from '../../base/assert.ts';
+
+export const slotCount = 16384;
+
+const openBrace = 0x7b;
+const closeBrace = 0x7d;
+
+const crcTable = new Uint16Array(256).map((_, byte) => {
+  let crc = byte << 8;
+  for (let bit = 0; bit < 8; bit += 1) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
+  return crc;
+});
+
+export function slotOf(key: Buffer): number {
+  let crc = 0;
+  for (let at = 0; at < key.length; at += 1) {
+    const byte = key[at] as number;
+    if (byte === openBrace) return slotOfTag(key, at + 1);
+    crc = crc16After(crc, byte);
+  }
+  return crc % slotCount;
+}
+
+/** The slot of a key whose first brace opens just before `start`. */
+function slotOfTag(key: Buffer, start: number): number {
+  let end = start;
+  while (end < key.length && key[end] !== closeBrace) end += 1;
+  const hasTag = end > start && end < key.length;
+  const stop = hasTag ? end : key.length;
+  let crc = 0;
+  for (let at = hasTag ? start : 0; at < stop; at += 1) crc = crc16After(crc, key[at] as number);
+  return crc % slotCount;
+}
+
+export function partitionOf(slot: number, partitions: number): number {
+  assert(slot >= 0 && slot < slotCount, 'a slot is 0..16383');
+  return Math.floor((slot * partitions) / slotCount);
+}
+
+function crc16After(crc: number, byte: number): number {
+  return ((crc << 8) & 0xffff) ^ (crcTable[(crc >> 8) ^ byte] as number);
+}

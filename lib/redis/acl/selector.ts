@@ -1,0 +1,177 @@
+/**
+ * A set of permissions: commands, and the keys and channels that they may name. A user has one of
+ * its own, and further ones in parentheses; a request needs one that allows all of it.
+ *
+ * Rules are text of one character for each byte (latin1). Applying one makes a new selector.
+ */
+import { lowerAscii } from '../../base/ascii.ts';
+import type { Catalogue } from './catalogue.ts';
+import type { CommandSet } from './command-set.ts';
+import { isNewerName, type NewerRules, overrideNewerRules } from './newer-rules.ts';
+import { RuleError, ruleErrors } from './rule-error.ts';
+
+export interface KeyPattern {
+  readonly glob: string;
+  readonly reads: boolean;
+  readonly writes: boolean;
+}
+
+export interface Selector {
+  readonly commands: CommandSet;
+  /** It began with all commands, so it is told as those that it lacks. */
+  readonly beganWithAll: boolean;
+  /** By command: the first arguments with which it is allowed all the same. */
+  readonly firstArguments: ReadonlyMap<string, readonly string[]>;
+  readonly newerRules: NewerRules;
+  /** In ascending order. */
+  readonly databases: 'all' | readonly number[];
+  readonly keys: 'all' | readonly KeyPattern[];
+  readonly channels: 'all' | readonly string[];
+}
+
+const noExceptions: Pick<Selector, 'firstArguments' | 'newerRules'> = {
+  firstArguments: new Map(),
+  newerRules: new Map(),
+};
+const databaseMax = 2 ** 31 - 1;
+
+/** `allChannels`: the directive acl-pubsub-default says so. */
+export function emptySelector({ none }: Catalogue, allChannels: boolean): Selector {
+  const commands = { commands: none, beganWithAll: false, ...noExceptions };
+  return { ...commands, databases: 'all', keys: [], channels: allChannels ? 'all' : [] };
+}
+
+type Step = (selector: Selector, catalogue: Catalogue) => Selector;
+
+const allCommands: Step = (selector, { all }) => {
+  return { ...selector, commands: all, beganWithAll: true, ...noExceptions };
+};
+const noCommands: Step = (selector, { none }) => {
+  return { ...selector, commands: none, beganWithAll: false, ...noExceptions };
+};
+const allKeys: Step = (selector) => ({ ...selector, keys: 'all' });
+const allChannels: Step = (selector) => ({ ...selector, channels: 'all' });
+
+const words = new Map<string, Step>([
+  ['allkeys', allKeys],
+  ['~*', allKeys],
+  ['resetkeys', (selector) => ({ ...selector, keys: [] })],
+  ['allchannels', allChannels],
+  ['&*', allChannels],
+  ['resetchannels', (selector) => ({ ...selector, channels: [] })],
+  ['alldbs', (selector) => ({ ...selector, databases: 'all' })],
+  ['resetdbs', (selector) => ({ ...selector, databases: [] })],
+  ['allcommands', allCommands],
+  ['+@all', allCommands],
+  ['nocommands', noCommands],
+  ['-@all', noCommands],
+]);
+
+/** Throws a RuleError. */
+export function applyToSelector(selector: Selector, rule: string, catalogue: Catalogue): Selector {
+  const lower = lowerAscii(rule);
+  const word = words.get(lower);
+  if (word !== undefined) return word(selector, catalogue);
+  if (lower.startsWith('db=')) return { ...selector, databases: parseDatabases(rule.slice(3)) };
+  const kind = rule[0];
+  if (kind === '~' || kind === '%') return withKeys(selector, keyPattern(rule));
+  if (kind === '&') return withChannel(selector, plainGlob(rule.slice(1)));
+  if (kind !== '+' && kind !== '-') throw new RuleError(ruleErrors.syntax);
+  return applyCommandRule(selector, lower.slice(1), kind === '+', catalogue);
+}
+
+function applyCommandRule(
+  selector: Selector,
+  name: string,
+  allowed: boolean,
+  catalogue: Catalogue,
+): Selector {
+  const changed = name.startsWith('@')
+    ? catalogue.categories.get(name.slice(1))?.[allowed ? 'families' : 'denied']
+    : catalogue.families.get(name);
+  const newerRules = overrideNewerRules(selector.newerRules, name, allowed);
+  if (changed !== undefined) return { ...withCommands(selector, changed, allowed), newerRules };
+  if (isNewerName(name)) return { ...selector, newerRules: new Map(newerRules).set(name, allowed) };
+  const firstArgument = allowed && splitFirstArgument(name, catalogue);
+  if (!firstArgument) throw new RuleError(ruleErrors.unknownName);
+  return withFirstArgument(selector, ...firstArgument);
+}
+
+function parseDatabases(list: string): readonly number[] {
+  const databases = list.split(',').map((text) => {
+    if (!/^[-+]?\d+$/.test(text)) throw new RuleError(ruleErrors.syntax);
+    const db = Number(text);
+    if (db < 0 || db > databaseMax) throw new RuleError(ruleErrors.databaseRange);
+    return db;
+  });
+  return [...new Set(databases)].sort((a, b) => a - b);
+}
+
+function withCommands(selector: Selector, changed: CommandSet, allowed: boolean): Selector {
+  const commands = allowed ? selector.commands.with(changed) : selector.commands.without(changed);
+  const others = [...selector.firstArguments].filter(([name]) => !changed.has(name));
+  return { ...selector, commands, firstArguments: new Map(others) };
+}
+
+/** `select|0` of a command without subcommands; undefined: the rule is about a whole command. */
+function splitFirstArgument(name: string, catalogue: Catalogue): [string, string] | undefined {
+  const at = name.lastIndexOf('|');
+  if (at < 0) return undefined;
+  const [command, argument] = [name.slice(0, at), name.slice(at + 1)];
+  const family = catalogue.families.get(command);
+  if (family === undefined) throw new RuleError(ruleErrors.unknownName);
+  if (command.includes('|')) throw new RuleError(ruleErrors.firstArgumentOfSubcommand);
+  // Text after a space would be read back from a file as further rules.
+  if (argument === '' || hasSpaces(argument)) throw new RuleError(ruleErrors.syntax);
+  return family.size > 1 ? undefined : [command, argument];
+}
+
+function withFirstArgument(selector: Selector, command: string, argument: string): Selector {
+  const known = selector.firstArguments.get(command) ?? [];
+  if (known.includes(argument) || selector.commands.has(command)) return selector;
+  const firstArguments = new Map(selector.firstArguments).set(command, [...known, argument]);
+  return { ...selector, firstArguments };
+}
+
+function keyPattern(text: string): KeyPattern {
+  const [whole = '', access = ''] = /^%([rw]{1,2})(?:~|$)/i.exec(text) ?? [];
+  if (text.startsWith('~')) return { glob: plainGlob(text.slice(1)), reads: true, writes: true };
+  const reads = /r/i.test(access);
+  const writes = /w/i.test(access);
+  if (whole === '' || access.length !== Number(reads) + Number(writes)) {
+    throw new RuleError(ruleErrors.syntax);
+  }
+  return { glob: plainGlob(text.slice(whole.length)), reads, writes };
+}
+
+function withKeys(selector: Selector, added: KeyPattern): Selector {
+  if (selector.keys === 'all') throw new RuleError(ruleErrors.afterAllKeys);
+  const known = selector.keys.some(({ glob }) => glob === added.glob);
+  if (!known) return { ...selector, keys: [...selector.keys, added] };
+  const keys = selector.keys.map((pattern) =>
+    pattern.glob === added.glob
+      ? {
+          glob: pattern.glob,
+          reads: pattern.reads || added.reads,
+          writes: pattern.writes || added.writes,
+        }
+      : pattern,
+  );
+  return { ...selector, keys };
+}
+
+function withChannel(selector: Selector, glob: string): Selector {
+  if (selector.channels === 'all') throw new RuleError(ruleErrors.afterAllChannels);
+  if (selector.channels.includes(glob)) return selector;
+  return { ...selector, channels: [...selector.channels, glob] };
+}
+
+function plainGlob(glob: string): string {
+  if (hasSpaces(glob)) throw new RuleError(ruleErrors.syntax);
+  return glob;
+}
+
+/** Spaces and null characters would not survive in a file. */
+export function hasSpaces(text: string): boolean {
+  return /[\t-\r \0]/.test(text);
+}

@@ -1,0 +1,131 @@
+/** cjson.encode */
+import { infiniteText } from '../../../base/double-text.ts';
+import { enter, leave } from '../values/call.ts';
+import { fail, failArgument, failMemory } from '../values/failure.ts';
+import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
+import { general } from '../values/numbers.ts';
+import { Table } from '../values/table.ts';
+import { pairsOf } from '../values/traversal.ts';
+import { typeName, Userdata, type Value } from '../values/value.ts';
+import type { JsonSettings } from './json-settings.ts';
+import { replacedAll } from './replacing.ts';
+
+const escapes: { readonly [char: string]: string } = {
+  '\b': '\\b',
+  '\t': '\\t',
+  '\n': '\\n',
+  '\f': '\\f',
+  '\r': '\\r',
+  '"': '\\"',
+  '\\': '\\\\',
+  '/': '\\/',
+};
+/** Anything but printable ASCII without quote, slash and backslash, and the bytes above it. */
+const special = /[^ !#-.0-[\]-~\x80-\xff]/;
+const allSpecial = new RegExp(special, 'g');
+const wordsPerLevel = 60;
+const stepsPerValue = 5;
+
+function quoted(text: string): string {
+  return `"${special.test(text) ? replacedAll(text, allSpecial, escapeOf) : text}"`;
+}
+
+function escapeOf(char: string): string {
+  return escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+}
+
+class JsonEncoder {
+  readonly #settings: JsonSettings;
+  #length = 0;
+
+  constructor(settings: JsonSettings) {
+    this.#settings = settings;
+  }
+
+  encode(value: Value, depth = 0): string {
+    spend(stepsPerValue);
+    if (typeof value === 'string') return this.#counted(quoted(value));
+    if (typeof value === 'number') return this.#number(value);
+    if (typeof value === 'boolean') return `${value}`;
+    if (value instanceof Table) return this.#table(value, depth + 1);
+    if (value === undefined || (value instanceof Userdata && value.address === 0)) return 'null';
+    return refuse(value, 'type not supported');
+  }
+
+  #counted(text: string): string {
+    this.#length += text.length;
+    if (this.#length > stringBytesMax) failMemory();
+    spendBytes(4 * text.length);
+    return text;
+  }
+
+  #number(value: number): string {
+    const { encodeInvalidNumbers, encodePrecision } = this.#settings;
+    if (Number.isFinite(value)) return general(value, encodePrecision);
+    if (encodeInvalidNumbers === 'null') return 'null';
+    if (encodeInvalidNumbers) return infiniteText(value);
+    return refuse(value, 'must not be NaN or Inf');
+  }
+
+  #table(table: Table, depth: number): string {
+    if (depth > this.#settings.encodeDepth) {
+      fail(`Cannot serialise, excessive nesting (${depth})`);
+    }
+    const length = this.#listLength(table);
+    enter(wordsPerLevel);
+    const text = length > 0 ? this.#list(table, length, depth) : this.#object(table, depth);
+    leave(wordsPerLevel);
+    return text;
+  }
+
+  #list(table: Table, length: number, depth: number): string {
+    let text = '[';
+    for (let at = 1; at <= length; at += 1) {
+      if (at > 1) text += ',';
+      text += this.encode(table.get(at), depth);
+    }
+    return `${text}]`;
+  }
+
+  #object(table: Table, depth: number): string {
+    let text = '{';
+    for (const steps = pairsOf(table); steps.next(); ) {
+      if (text.length > 1) text += ',';
+      text += `${this.#key(steps.key)}:${this.encode(steps.value, depth)}`;
+    }
+    return `${text}}`;
+  }
+
+  #key(key: Value): string {
+    if (typeof key === 'string') return this.#counted(quoted(key));
+    if (typeof key === 'number') return `"${this.#number(key)}"`;
+    return refuse(key, 'table key must be a number or string');
+  }
+
+  /** The highest index; -1: some key is no index, or the list would be mostly holes. */
+  #listLength(table: Table): number {
+    const { sparseRatio, sparseSafe, convertSparse } = this.#settings;
+    if (table.keys.length === 0 && table.list.length > 0 && !table.list.includes(undefined)) {
+      return table.list.length;
+    }
+    let highest = 0;
+    let count = 0;
+    for (const steps = pairsOf(table); steps.next(); count += 1) {
+      const { key } = steps;
+      if (typeof key !== 'number' || key < 1 || !Number.isInteger(key)) return -1;
+      highest = Math.max(highest, key);
+    }
+    const isSparse = sparseRatio > 0 && highest > count * sparseRatio && highest > sparseSafe;
+    if (isSparse && !convertSparse) refuse(table, 'excessively sparse array');
+    return isSparse ? -1 : highest;
+  }
+}
+
+function refuse(value: Value, reason: string): never {
+  return fail(`Cannot serialise ${typeName(value)}: ${reason}`);
+}
+
+export function jsonEncode(settings: JsonSettings, args: readonly Value[]): string {
+  if (args.length !== 1) failArgument(1, 'expected 1 argument');
+  return new JsonEncoder(settings).encode(args[0]);
+}

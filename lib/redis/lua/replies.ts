@@ -1,0 +1,212 @@
+/** Replies of commands as Lua values, and Lua values as the reply of a script. */
+import { isBytes } from '../../base/bytes.ts';
+import { decimalText, doubleText } from '../../base/double-text.ts';
+import type { CommandReply, ScriptReply } from './host.ts';
+import { untilZero } from './library/patterns.ts';
+import { replacedAll } from './library/replacing.ts';
+import { enter, leave } from './values/call.ts';
+import { LuaError } from './values/failure.ts';
+import { bytesFrom, textFrom } from './values/latin1.ts';
+import { spend, spendBytes, step, stringBytesMax } from './values/machine.ts';
+import { Table } from './values/table.ts';
+import { pairsOf } from './values/traversal.ts';
+import type { Value } from './values/value.ts';
+
+const wordsPerLevel = 80;
+/** As Redis marks what a command has answered, so that INFO counts it once. */
+const countedMark = 'ignore_error_stats_update';
+
+/** A table with one field: `{err = ...}`. */
+export function tagged(name: string, value: Value): Table {
+  const table = new Table();
+  table.set(name, value);
+  return table;
+}
+
+/** With `protocol` 2 a script gets what a client that speaks RESP2 gets. */
+export function toValue(reply: CommandReply, protocol: 2 | 3): Value {
+  if (typeof reply === 'number') return reply;
+  if (reply === null) return protocol === 3 ? undefined : false;
+  if (isBytes(reply)) {
+    spendBytes(reply.length);
+    return textFrom(reply);
+  }
+  if (typeof reply === 'bigint') return Number(reply);
+  if (typeof reply === 'boolean') return protocol === 3 ? reply : Number(reply);
+  if (typeof reply === 'string') return bytesOf(reply);
+  if ('kind' in reply) return kindToValue(reply, protocol);
+  return Table.filled(reply.map((item) => toValue(item, protocol)));
+}
+
+/** Text of the host is UTF-8 to scripts. */
+function bytesOf(text: string): string {
+  return textFrom(Buffer.from(text));
+}
+
+type Tagged = Extract<CommandReply, { kind: string }>;
+
+function kindToValue(reply: Tagged, protocol: 2 | 3): Value {
+  switch (reply.kind) {
+    case 'bulk':
+      spendBytes(reply.text.length);
+      return reply.text;
+    case 'simple':
+      return tagged('ok', bytesOf(reply.text));
+    case 'error':
+      return countedError(bytesOf(reply.text));
+    case 'verbatim':
+      if (protocol === 2) return bytesOf(reply.text);
+      return tagged('verbatim_string', verbatim(reply.text));
+    case 'decimal': {
+      const text = decimalText(reply.value);
+      return protocol === 2 ? text : tagged('double', Number(text));
+    }
+    case 'double':
+      return protocol === 2 ? doubleText(reply.value) : tagged('double', reply.value);
+    case 'map':
+      return mapToValue(reply.entries, protocol);
+    case 'pairs':
+      return toValue(protocol === 2 ? reply.entries.flat() : reply.entries, protocol);
+    case 'grouped':
+      return protocol === 2 ? toValue(reply.entries, 2) : mapToValue(reply.entries, 3);
+    case 'set':
+      return setToValue(reply.items, protocol);
+    case 'prepared':
+      return toValue(reply.reply, protocol);
+    case 'null-array':
+    case 'none':
+      return protocol === 3 ? undefined : false;
+  }
+}
+
+function countedError(text: string): Table {
+  const error = tagged('err', text);
+  error.set(countedMark, true);
+  return error;
+}
+
+/** `value`: what the script has answered, or thrown. */
+export function errorOf(value: Value, text: string): ScriptReply {
+  const isCounted = value instanceof Table && value.field(countedMark) === true;
+  return isCounted ? { kind: 'error', text, isCounted } : { kind: 'error', text };
+}
+
+function verbatim(text: string): Table {
+  const table = tagged('string', bytesOf(text));
+  table.set('format', 'txt');
+  return table;
+}
+
+function mapToValue(
+  entries: readonly (readonly [CommandReply, CommandReply])[],
+  protocol: 2 | 3,
+): Value {
+  if (protocol === 2) return toValue(entries.flat(), protocol);
+  const map = new Table();
+  for (const [key, value] of entries) map.set(toValue(key, protocol), toValue(value, protocol));
+  return tagged('map', map);
+}
+
+function setToValue(items: readonly CommandReply[], protocol: 2 | 3): Value {
+  if (protocol === 2) return toValue(items, protocol);
+  const set = new Table();
+  for (const item of items) set.set(toValue(item, protocol), true);
+  return tagged('set', set);
+}
+
+/** What one script may answer: the bytes of all its strings together. */
+const replyBytesMax = 4 * stringBytesMax;
+
+/** `protocol`: what the script chose by `redis.setresp`. */
+export class ReplyMaker {
+  readonly #protocol: 2 | 3;
+  #bytes = 0;
+
+  constructor(protocol: 2 | 3) {
+    this.#protocol = protocol;
+  }
+
+  make(value: Value): ScriptReply {
+    switch (typeof value) {
+      case 'string':
+        return this.#bulk(value);
+      case 'number':
+        return integer(value);
+      case 'boolean':
+        if (this.#protocol === 3) return value;
+        return value ? 1 : null;
+      default:
+        return value instanceof Table ? this.#table(value) : null;
+    }
+  }
+
+  /** As C has it, up to a zero. */
+  #line(text: string): string {
+    return this.#bulk(untilZero(text)).toString();
+  }
+
+  #bulk(text: string): Buffer {
+    this.#bytes += text.length;
+    if (this.#bytes > replyBytesMax) throw new LuaError('the reply is too large', undefined);
+    spendBytes(text.length);
+    return bytesFrom(text);
+  }
+
+  /** Fields with these names make a table another kind of reply; else it is a list up to a nil. */
+  #table(table: Table): ScriptReply {
+    step();
+    enter(wordsPerLevel, 'reached lua stack limit');
+    const reply = (table.keys.length > 0 ? this.#special(table) : undefined) ?? this.#list(table);
+    leave(wordsPerLevel);
+    return reply;
+  }
+
+  #list(table: Table): ScriptReply {
+    let count = 0;
+    while (table.get(count + 1) !== undefined) count += 1;
+    const items = new Array<ScriptReply>(count);
+    spend(count);
+    for (let at = 0; at < count; at += 1) items[at] = this.make(table.get(at + 1));
+    return items;
+  }
+
+  #special(table: Table): ScriptReply | undefined {
+    const error = table.field('err');
+    if (typeof error === 'string') return errorOf(table, this.#line(error));
+    const status = table.field('ok');
+    if (typeof status === 'string') return { kind: 'simple', text: this.#line(status) };
+    const double = table.field('double');
+    if (typeof double === 'number') return { kind: 'double', value: double };
+    const map = table.field('map');
+    if (map instanceof Table) return { kind: 'map', entries: this.#entries(map) };
+    const set = table.field('set');
+    if (set instanceof Table) {
+      return { kind: 'set', items: this.#entries(set).map(([key]) => key) };
+    }
+    const digits = table.field('big_number');
+    if (typeof digits === 'string') return this.#bulk(replacedAll(digits, /[\r\n]/g, () => ' '));
+    const text = table.field('verbatim_string');
+    const string = text instanceof Table && text.field('format') ? text.field('string') : undefined;
+    if (typeof string !== 'string') return undefined;
+    return { kind: 'verbatim', text: this.#bulk(string).toString() };
+  }
+
+  #entries(table: Table): [ScriptReply, ScriptReply][] {
+    const entries: [ScriptReply, ScriptReply][] = [];
+    for (const steps = pairsOf(table); steps.next(); step()) {
+      entries.push([this.make(steps.key), this.make(steps.value)]);
+    }
+    return entries;
+  }
+}
+
+/** As C casts a double to `long long`. */
+function integer(value: number): number | bigint {
+  if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return Math.trunc(value) + 0;
+  return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n);
+}
+
+/** Lines of a reply are text to the host. */
+export function utf8Of(bytes: string): string {
+  return bytesFrom(bytes).toString();
+}

@@ -1,0 +1,78 @@
+/** Numbers as text, and text as numbers, as Lua has them. Long texts cost steps of the script. */
+import * as doubles from '../../../base/double-text.ts';
+import { spend, spendBytes } from './machine.ts';
+import type { Value } from './value.ts';
+
+const stepsPerText = 10;
+const shortChars = 1000;
+/** Hundreds of digits. */
+const stepsPerLongText = 500;
+/** Up to here an integer is its own text with 14 digits. */
+const plainMax = 1e14;
+
+/** `tostring` of a number: `%.14g`. */
+export function numberText(value: number): string {
+  if (value > -plainMax && value < plainMax && Math.floor(value) === value) {
+    return value === 0 && 1 / value < 0 ? '-0' : `${value}`;
+  }
+  return general(value, 14);
+}
+
+/** `%.<digits>g`; `isWhole` keeps the zeros at the end, as the flag # does. */
+export function general(value: number, digits: number, isWhole = false): string {
+  spend(stepsPerText);
+  return doubles.general(value, digits, isWhole);
+}
+
+/** `%.<digits>f`. */
+export function fixed(value: number, digits: number): string {
+  if (Math.abs(value) >= doubles.fixedMax) spend(stepsPerLongText);
+  return doubles.fixed(value, digits);
+}
+
+/** undefined: the text is no number. */
+export function parseNumber(text: string): number | undefined {
+  const short = text.length < 10 ? shortInteger(text) : -1;
+  if (short >= 0) return short;
+  if (text.length > shortChars) spendBytes(8 * text.length);
+  return doubles.parseDouble(withoutSpace(text));
+}
+
+/** Without what isspace takes around it. */
+function withoutSpace(text: string): string {
+  let start = 0;
+  let end = text.length;
+  while (isSpace(text.charCodeAt(start))) start += 1;
+  while (end > start && isSpace(text.charCodeAt(end - 1))) end -= 1;
+  return text.slice(start, end);
+}
+
+function isSpace(code: number): boolean {
+  return code === 32 || (code >= 9 && code <= 13);
+}
+
+/** -1: not digits alone. */
+function shortInteger(text: string): number {
+  let value = text === '' ? -1 : 0;
+  for (let at = 0; at < text.length; at += 1) {
+    const digit = text.charCodeAt(at) - 48;
+    if (digit < 0 || digit > 9) return -1;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
+/** The number that a value is or spells. */
+export function toNumber(value: Value): number | undefined {
+  if (typeof value === 'number') return value;
+  return typeof value === 'string' ? parseNumber(value) : undefined;
+}
+
+/** Whether it is a string, or a number and so has a text. */
+export function isText(value: Value): value is string | number {
+  return typeof value === 'string' || typeof value === 'number';
+}
+
+export function textOf(value: string | number): string {
+  return typeof value === 'string' ? value : numberText(value);
+}

@@ -1,0 +1,278 @@
+/**
+ * The answer of DUMP, and what RESTORE takes:
+ *
+ *   u8 type | value | u16 version | CRC-64 of all before     (little-endian)
+ *
+ * That of FUNCTION DUMP has the source of each library behind a type of its own.
+ *
+ * Written is the plainest form of each type, which every Redis since 4 reads; streams have that of
+ * 7.0. Read is every encoding of Redis 2.4 to 8.8 and of Valkey to 9.1, except those of modules, of
+ * arrays and of fields that expire. Whatever is wrong with a value is a CodecError.
+ */
+import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
+import { mapKey } from '../../base/bytes.ts';
+import { nothing } from '../../base/later.ts';
+import { crc64Of } from './crc64.ts';
+import {
+  readExpiringListpack,
+  readExpiringTable,
+  readModuleName,
+  rejectArray,
+  rejectModuleValue,
+  skipKeyMetadata,
+} from './extensions.ts';
+import { readIntset, readListpack, readZiplist, readZipmap } from './packed-lists.ts';
+import { RdbReader } from './rdb-reader.ts';
+import { RdbWriter } from './rdb-writer.ts';
+import { readStream, writeStream } from './streams.ts';
+import type { RdbValue } from './value.ts';
+
+/** The version that Redis 7.0 writes. */
+export const version = 10;
+/** The latest versions of Redis and of Valkey, which began anew at 80. */
+const redisMax = 14;
+export const valkeyVersion = 80;
+/** The version and the checksum. */
+export const footerBytes = 10;
+
+const codes = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, stream: 19 } as const;
+
+export const libraryCode = 245;
+/** Precedes the type of a key that has module metadata. Valkey uses the code for slot imports. */
+export const keyMetadataCode = 243;
+
+/** A collection without elements. Redis skips these in a file and rejects them in RESTORE. */
+export class EmptyValue extends CodecError {}
+
+/** `goesOn`: called with each step. */
+export function dumped(value: RdbValue, goesOn: () => void = nothing): Buffer {
+  const writer = new RdbWriter().byte(codes[value.type]);
+  writer.goesOn = goesOn;
+  writeValue(writer, value);
+  return sealed(writer);
+}
+
+export function dumpedLibraries(sources: readonly Buffer[]): Buffer {
+  const writer = new RdbWriter();
+  for (const source of sources) writer.byte(libraryCode).string(source);
+  return sealed(writer);
+}
+
+/** As DUMP answers it, from the type and the value of a key. */
+export function sealed(writer: RdbWriter): Buffer {
+  writer.fill(2, (target, at) => target.writeUInt16LE(version, at));
+  const body = writer.done();
+  return Buffer.concat([body, crc64Of(body)]);
+}
+
+function writeValue(writer: RdbWriter, value: RdbValue): void {
+  switch (value.type) {
+    case 'string':
+      writer.string(value.bytes);
+      return;
+    case 'list':
+      writer.lengthOf(value.items.length);
+      for (const item of value.items) writer.mapText(item);
+      return;
+    case 'set':
+      writer.lengthOf(value.members.length);
+      for (const member of value.members) writer.mapText(member);
+      return;
+    case 'hash':
+      writer.lengthOf(value.fields.length);
+      for (const [name, text] of value.fields) writer.mapText(name).mapText(text);
+      return;
+    case 'sortedSet':
+      writer.lengthOf(value.members.length);
+      for (const [member, score] of value.members) writer.mapText(member).double(score);
+      return;
+    case 'stream':
+      writeStream(writer, value);
+  }
+}
+
+/** Whether the types that are known here are the same in this version. */
+export function isReadable(found: number): boolean {
+  return found <= redisMax || found === valkeyVersion;
+}
+
+/** Whether these bytes were written by DUMP, in a version that can be read, and are whole. */
+export function isDump(bytes: Buffer): boolean {
+  const end = bytes.length - footerBytes;
+  if (end < 0 || !isReadable(bytes.readUInt16LE(end))) return false;
+  return crc64Of(bytes, end + 2).equals(bytes.subarray(end + 2));
+}
+
+/** Strings of the value may be views of `bytes`. `goesOn`: called with each step. */
+export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue {
+  const reader = new RdbReader(bytes, bytes.length - footerBytes);
+  reader.goesOn = goesOn;
+  let code = reader.byte();
+  if (code === keyMetadataCode) {
+    skipKeyMetadata(reader);
+    code = reader.byte();
+  }
+  const value = readValue(reader, code, bytes.readUInt16LE(bytes.length - footerBytes));
+  reader.finish();
+  return value;
+}
+
+/** The last type that Redis and Valkey encode in the same way. */
+export const sharedTypeMax = 21;
+
+/** `code`: its type; `rdbVersion`: the version of the file or payload. */
+export function readValue(reader: RdbReader, code: number, rdbVersion: number): RdbValue {
+  const isValkeyType = rdbVersion === valkeyVersion && code > sharedTypeMax;
+  const read = (isValkeyType ? valkeyReaders : readers)[code];
+  if (read === undefined) throw reader.error(`has the unknown type ${code}`);
+  return read(reader);
+}
+
+/** The sources may be views of `bytes`. */
+export function restoredLibraries(bytes: Buffer): readonly Buffer[] {
+  const reader = new RdbReader(bytes, bytes.length - footerBytes);
+  const sources: Buffer[] = [];
+  while (!reader.isAtEnd) {
+    if (reader.byte() !== libraryCode) throw new CodecError('given type is not a function');
+    sources.push(reader.string());
+  }
+  return sources;
+}
+
+type Readers = { readonly [code: number]: (reader: RdbReader) => RdbValue };
+
+const valkeyReaders: Readers = {
+  22: (reader) => hash(reader, readExpiringTable(reader, true)),
+};
+
+const readers: Readers = {
+  0: (reader) => ({ type: 'string', bytes: reader.string() }),
+  1: (reader) => list(reader, texts(reader, reader.count())),
+  2: (reader) => set(reader, texts(reader, reader.count())),
+  3: (reader) => scored(reader, () => reader.writtenDouble()),
+  4: (reader) => hash(reader, texts(reader, reader.count() * 2)),
+  5: (reader) => scored(reader, () => reader.double()),
+  6: (reader) => {
+    // Only the module itself can tell where a value in this pre-release format ends.
+    throw reader.error(`has the module type ${readModuleName(reader)}, which cannot be skipped`);
+  },
+  7: rejectModuleValue,
+  9: (reader) => hash(reader, readZipmap(reader.string()).map(mapKey)),
+  10: (reader) => list(reader, readZiplist(reader.string()).map(mapKey)),
+  11: (reader) => set(reader, readIntset(reader.string())),
+  12: (reader) => sortedSet(reader, readZiplist(reader.string()).map(mapKey)),
+  13: (reader) => hash(reader, readZiplist(reader.string()).map(mapKey)),
+  14: (reader) => quicklist(reader, () => readZiplist(reader.string())),
+  15: (reader) => ({ type: 'stream', ...readStream(reader, 1) }),
+  16: (reader) => hash(reader, readListpack(reader.string()).map(mapKey)),
+  17: (reader) => sortedSet(reader, readListpack(reader.string()).map(mapKey)),
+  18: (reader) => quicklist(reader, () => readNode(reader)),
+  19: (reader) => ({ type: 'stream', ...readStream(reader, 2) }),
+  20: (reader) => set(reader, readListpack(reader.string()).map(mapKey)),
+  21: (reader) => ({ type: 'stream', ...readStream(reader, 3) }),
+  22: (reader) => hash(reader, readExpiringTable(reader, false)),
+  23: (reader) => hash(reader, readExpiringListpack(reader)),
+  24: (reader) => hash(reader, readExpiringTable(afterEarliestExpiry(reader), false)),
+  25: (reader) => hash(reader, readExpiringListpack(afterEarliestExpiry(reader))),
+  26: (reader) => ({ type: 'stream', ...readStream(reader, 4) }),
+  27: (reader) => ({ type: 'stream', ...readStream(reader, 5) }),
+  28: rejectArray,
+};
+
+function afterEarliestExpiry(reader: RdbReader): RdbReader {
+  reader.instantMs();
+  return reader;
+}
+
+function texts(reader: RdbReader, count: number): readonly string[] {
+  reader.need(count);
+  return Array.from({ length: count }, () => reader.text());
+}
+
+function quicklist(reader: RdbReader, node: () => readonly Buffer[]): RdbValue {
+  const items: string[] = [];
+  for (let nodes = reader.count(); nodes > 0; nodes -= 1) {
+    for (const item of node()) {
+      reader.goesOn();
+      items.push(mapKey(item));
+    }
+  }
+  return list(reader, items);
+}
+
+/** One long item, or a listpack. */
+function readNode(reader: RdbReader): readonly Buffer[] {
+  const kind = reader.length();
+  if (kind !== 1 && kind !== 2) throw reader.error('has a list node of an unknown kind');
+  return kind === 1 ? [reader.string()] : readListpack(reader.string());
+}
+
+function list(reader: ByteReader, items: readonly string[]): RdbValue {
+  return { type: 'list', items: some(reader, items) };
+}
+
+function set(reader: RdbReader, members: readonly string[]): RdbValue {
+  return { type: 'set', members: distinct(reader, some(reader, members), members) };
+}
+
+function hash(reader: RdbReader, flat: readonly string[]): RdbValue {
+  const fields = some(reader, pairs(reader, flat));
+  const names = fields.map(([name]) => name);
+  return { type: 'hash', fields: distinct(reader, fields, names) };
+}
+
+function scored(reader: RdbReader, score: () => number): RdbValue {
+  const count = reader.count();
+  const members = Array.from({ length: count }, () => [reader.text(), score()] as const);
+  return sortedSetOf(reader, members);
+}
+
+function sortedSet(reader: RdbReader, flat: readonly string[]): RdbValue {
+  const members = pairs(reader, flat).map(([member, score]) => [member, scoreOf(score)] as const);
+  return sortedSetOf(reader, members);
+}
+
+function sortedSetOf(reader: RdbReader, members: readonly (readonly [string, number])[]) {
+  if (members.some(([, score]) => Number.isNaN(score))) {
+    throw reader.error('has a score that is no number');
+  }
+  const names = members.map(([member]) => member);
+  return { type: 'sortedSet', members: distinct(reader, some(reader, members), names) } as const;
+}
+
+function scoreOf(text: string): number {
+  if (/^[+-]?inf$/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity;
+  return text === '' ? Number.NaN : Number(text);
+}
+
+function pairs(
+  reader: ByteReader,
+  flat: readonly string[],
+): readonly (readonly [string, string])[] {
+  if (flat.length % 2 === 1) throw reader.error('has a name without a value');
+  const found: [string, string][] = [];
+  for (let at = 0; at < flat.length; at += 2) {
+    found.push([flat[at] as string, flat[at + 1] as string]);
+  }
+  return found;
+}
+
+/** A key without elements is no key. */
+function some<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
+  if (elements.length === 0) throw new EmptyValue(reader.error('has no elements').message);
+  return elements;
+}
+
+function distinct<T>(
+  reader: RdbReader,
+  elements: readonly T[],
+  names: readonly string[],
+): readonly T[] {
+  const seen = new Set<string>();
+  for (const name of names) {
+    reader.goesOn();
+    seen.add(name);
+  }
+  if (seen.size < names.length) throw reader.error('has an element twice');
+  return elements;
+}

@@ -1,0 +1,153 @@
+/**
+ * The compact encodings in which Redis keeps short collections, read from dumps: lists of strings
+ * and integers, one behind the other (listpack, and its predecessors ziplist and zipmap), and
+ * sorted integers (intset). Integers are read as their decimal text.
+ */
+import { ByteReader } from '../../base/byte-reader.ts';
+import { mapKey } from '../../base/bytes.ts';
+
+const end = 0xff;
+
+/**
+ *   u32 bytes | u16 elements | element ... | ff
+ *   element   encoding with length or value | its own length, to be walked backwards
+ */
+export function readListpack(bytes: Buffer): readonly Buffer[] {
+  const reader = new ByteReader('a listpack', bytes);
+  if (littleEndian(reader, 4) !== bytes.length) throw reader.error('has another length');
+  reader.bytes(2);
+  const elements: Buffer[] = [];
+  for (let first = reader.byte(); first !== end; first = reader.byte()) {
+    const start = reader.at - 1;
+    elements.push(listpackElement(reader, first));
+    skipBackLength(reader, reader.at - start);
+  }
+  reader.finish();
+  return elements;
+}
+
+/**
+ * Lengths of exactly 2^14 - 1, 2^21 - 1 and 2^28 - 1 have two encodings: older servers pad them
+ * with a leading zero byte, Redis 8.8 and Valkey 9.1 do not.
+ */
+function skipBackLength(reader: ByteReader, length: number): void {
+  const padded = backwardsBytes(length);
+  const isUnpadded = reader.byte() !== 0 && length === 128 ** (padded - 1) - 1;
+  reader.bytes(padded - (isUnpadded ? 2 : 1));
+}
+
+function listpackElement(reader: ByteReader, first: number): Buffer {
+  if (first < 0x80) return decimal(first);
+  if (first < 0xc0) return reader.bytes(first & 0x3f);
+  if (first < 0xe0) return decimal(signed(((first & 0x1f) << 8) | reader.byte(), 13));
+  if (first < 0xf0) return reader.bytes(((first & 0x0f) << 8) | reader.byte());
+  switch (first) {
+    case 0xf0:
+      return reader.bytes(littleEndian(reader, 4));
+    case 0xf1:
+      return integer(reader, 2);
+    case 0xf2:
+      return integer(reader, 3);
+    case 0xf3:
+      return integer(reader, 4);
+    case 0xf4:
+      return integer(reader, 8);
+    default:
+      throw reader.error(`has an element of the unknown kind ${first}`);
+  }
+}
+
+/** How many bytes the length of an element takes behind it. */
+export function backwardsBytes(length: number): number {
+  if (length < 128) return 1;
+  if (length < 16_383) return 2;
+  if (length < 2_097_151) return 3;
+  return length < 268_435_455 ? 4 : 5;
+}
+
+/**
+ *   u32 bytes | u32 offset of the last element | u16 elements | element ... | ff
+ *   element   length of the one before (1 or 5) | encoding with length | bytes
+ */
+export function readZiplist(bytes: Buffer): readonly Buffer[] {
+  const reader = new ByteReader('a ziplist', bytes);
+  if (littleEndian(reader, 4) !== bytes.length) throw reader.error('has another length');
+  reader.bytes(6);
+  const elements: Buffer[] = [];
+  for (let before = reader.byte(); before !== end; before = reader.byte()) {
+    if (before === 0xfe) reader.bytes(4);
+    elements.push(ziplistElement(reader, reader.byte()));
+  }
+  reader.finish();
+  return elements;
+}
+
+function ziplistElement(reader: ByteReader, first: number): Buffer {
+  if (first < 0x40) return reader.bytes(first);
+  if (first < 0x80) return reader.bytes(((first & 0x3f) << 8) | reader.byte());
+  if (first > 0xf0 && first < 0xfe) return decimal(first - 0xf1);
+  switch (first) {
+    case 0x80:
+      return reader.bytes(reader.bytes(4).readUInt32BE());
+    case 0xc0:
+      return integer(reader, 2);
+    case 0xd0:
+      return integer(reader, 4);
+    case 0xe0:
+      return integer(reader, 8);
+    case 0xf0:
+      return integer(reader, 3);
+    case 0xfe:
+      return integer(reader, 1);
+    default:
+      throw reader.error(`has an element of the unknown kind ${first}`);
+  }
+}
+
+/** u8 fields | (length, field, length, u8 unused bytes, value, unused bytes) ... | ff */
+export function readZipmap(bytes: Buffer): readonly Buffer[] {
+  const reader = new ByteReader('a zipmap', bytes);
+  reader.byte();
+  const elements: Buffer[] = [];
+  const lengthOf = (first: number): number => (first < 0xfe ? first : littleEndian(reader, 4));
+  for (let first = reader.byte(); first !== end; first = reader.byte()) {
+    elements.push(reader.bytes(lengthOf(first)));
+    const length = lengthOf(reader.byte());
+    const unused = reader.byte();
+    elements.push(reader.bytes(length));
+    reader.bytes(unused);
+  }
+  reader.finish();
+  return elements;
+}
+
+/** u32 bytes of one | u32 count | integers */
+export function readIntset(bytes: Buffer): readonly string[] {
+  const reader = new ByteReader('an intset', bytes);
+  const size = littleEndian(reader, 4);
+  const count = littleEndian(reader, 4);
+  if (size !== 2 && size !== 4 && size !== 8) throw reader.error('has integers of another size');
+  reader.need(size * count);
+  const members = Array.from({ length: count }, () => mapKey(integer(reader, size)));
+  reader.finish();
+  return members;
+}
+
+/** Unsigned, up to 6 bytes. */
+function littleEndian(reader: ByteReader, size: number): number {
+  return reader.bytes(size).readUIntLE(0, size);
+}
+
+/** A signed integer as its text. */
+export function integer(reader: ByteReader, size: number): Buffer {
+  const bytes = reader.bytes(size);
+  return decimal(size === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, size));
+}
+
+function signed(value: number, bits: number): number {
+  return value >= 2 ** (bits - 1) ? value - 2 ** bits : value;
+}
+
+function decimal(value: number | bigint): Buffer {
+  return Buffer.from(String(value), 'latin1');
+}

@@ -1,0 +1,260 @@
+/**
+ * Streams in dumps: entries lie in listpacks, each under the id of its first entry, with the names
+ * of the fields that most entries share.
+ *
+ *   listpack   entries | deleted | fields | field ... | 0 | entry ...
+ *   entry      flags | ms and sequence behind the first id | fields, unless shared
+ *              | (name, unless shared, value) ... | elements of this entry
+ */
+import { CodecError } from '../../base/byte-reader.ts';
+import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
+import { ListpackWriter } from './listpack-writer.ts';
+import { readListpack } from './packed-lists.ts';
+import type { RdbReader } from './rdb-reader.ts';
+import type { RdbWriter } from './rdb-writer.ts';
+import {
+  type EntryId,
+  lowestEntryId,
+  type RdbGroup,
+  type RdbPending,
+  type RdbStream,
+  releasedConsumer,
+} from './value.ts';
+
+type Entry = RdbStream['entries'][number];
+
+const flags = { deleted: 1, sameFields: 2 } as const;
+/** Entries of a listpack that is written, as Redis has them by default. */
+const packEntries = 100;
+const packBytes = 4096;
+const unknownCount = 2n ** 64n - 1n;
+const idBytes = 16;
+
+/** 1: Redis 5, 2: 7.0, 3: 7.2, 4: 8.6, 5: 8.8 */
+export type StreamForm = 1 | 2 | 3 | 4 | 5;
+
+export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
+  const packs = reader.count();
+  const entries: Entry[] = [];
+  for (let pack = 0; pack < packs; pack += 1) {
+    const first = reader.string();
+    if (first.length !== idBytes) throw reader.error('has a stream without ids');
+    for (const entry of entriesOf(first, reader.string())) entries.push(entry);
+  }
+  const length = reader.length();
+  if (length !== entries.length) throw reader.error('has a stream of another length');
+  const lastId = readId(reader);
+  if (form > 1) readId(reader);
+  const maxDeletedId = form > 1 ? readId(reader) : lowestEntryId;
+  const entriesAdded = form > 1 ? cut(reader.longLength()) : length;
+  const groups = listOf(reader, () => {
+    const group = readGroup(reader, form);
+    return form > 1 ? group : { ...group, entriesRead: entriesUpTo(group.lastId, entries, lastId) };
+  });
+  if (form > 3) skipProducers(reader);
+  if ((entries.at(-1)?.id ?? lowestEntryId) > lastId || entriesAdded < length) {
+    throw reader.error('has a stream that is ahead of its last id');
+  }
+  return { entries, lastId, maxDeletedId, entriesAdded, groups };
+}
+
+/**
+ * How many entries a group has read that did not count them, as Redis 7 has it; undefined: it
+ * cannot be told.
+ */
+function entriesUpTo(id: EntryId, entries: readonly Entry[], lastId: EntryId): number | undefined {
+  const first = entries[0]?.id;
+  if (first === undefined || id < first) return 0;
+  if (id === first) return 1;
+  return id === lastId ? entries.length : undefined;
+}
+
+/** What helps Redis to know an entry that a client adds again (XADD with IDMP). */
+function skipProducers(reader: RdbReader): void {
+  const skipLengths = (count: number): void => {
+    for (let at = 0; at < count; at += 1) reader.longLength();
+  };
+  skipLengths(2);
+  listOf(reader, () => [reader.string(), listOf(reader, () => [reader.string(), skipLengths(2)])]);
+  skipLengths(2);
+}
+
+/** Clients can set counts to anything, and a dump may have any instant. */
+function cut(number: bigint | number): number {
+  return Math.max(0, Math.min(Number(number), Number.MAX_SAFE_INTEGER));
+}
+
+function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
+  const elements = readListpack(pack);
+  let at = 0;
+  const next = (): Buffer => {
+    const element = elements[at];
+    if (element === undefined) throw new CodecError('the entries of a stream end too early');
+    at += 1;
+    return element;
+  };
+  const number = (): bigint => integerOf(next());
+  const fieldsFor = (count: bigint): Buffer[] => {
+    if (count < 0n || count > elements.length) throw new CodecError('an entry has too many fields');
+    return Array.from({ length: Number(count) }, next);
+  };
+  number();
+  number();
+  const shared = fieldsFor(number());
+  number();
+  const [firstMs, firstSequence] = [first.readBigUInt64BE(0), first.readBigUInt64BE(8)];
+  while (at < elements.length) {
+    const marks = Number(number());
+    const id = idOf(firstMs + number(), firstSequence + number());
+    const fields =
+      (marks & flags.sameFields) === 0
+        ? fieldsFor(number() * 2n)
+        : shared.flatMap((name) => [name, next()]);
+    number();
+    if ((marks & flags.deleted) === 0) yield { id, fields: fields.map(own) };
+  }
+}
+
+function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
+  const name = reader.text();
+  const lastId = readId(reader);
+  const read = form > 1 ? reader.longLength() : unknownCount;
+  const deliveries = new Map(
+    listOf(reader, () => [
+      mapKey(reader.bytes(idBytes)),
+      { deliveredAtMs: cut(reader.instantMs()), deliveries: cut(reader.longLength()) },
+    ]),
+  );
+  const pending: RdbPending[] = [];
+  const readPending = (consumer: string): number => {
+    const ids = listOf(reader, () => mapKey(reader.bytes(idBytes)));
+    for (const id of ids) {
+      const delivery = deliveries.get(id);
+      if (delivery === undefined) throw reader.error('has an entry that was not delivered');
+      pending.push({ id, consumer, ...delivery });
+    }
+    return ids.length;
+  };
+  const consumers = listOf(reader, () => {
+    const consumer = reader.text();
+    const seenAtMs = cut(reader.instantMs());
+    if (form > 2) reader.instantMs();
+    readPending(consumer);
+    return { name: consumer, seenAtMs };
+  });
+  const released = form > 4 ? readPending(releasedConsumer) : 0;
+  if (released > 0 && !consumers.some((consumer) => consumer.name === releasedConsumer)) {
+    consumers.push({ name: releasedConsumer, seenAtMs: 0 });
+  }
+  const entriesRead = read === unknownCount ? undefined : cut(read);
+  return { name, lastId, entriesRead, pending, consumers };
+}
+
+export function writeStream(writer: RdbWriter, stream: RdbStream): void {
+  const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
+  const packs = packsOf(entries);
+  writer.lengthOf(packs.length);
+  for (const pack of packs) {
+    const first = pack[0]?.id ?? lowestEntryId;
+    writer.lengthOf(idBytes).bytes(fromMapKey(first));
+    const bytes = packed(first, pack);
+    writer.lengthOf(bytes.length).bytes(bytes);
+  }
+  writer.lengthOf(entries.length);
+  for (const id of [lastId, entries[0]?.id ?? lowestEntryId, maxDeletedId]) writeId(writer, id);
+  writer.lengthOf(entriesAdded).lengthOf(groups.length);
+  for (const group of groups) writeGroup(writer, group);
+}
+
+function packsOf(entries: readonly Entry[]): readonly (readonly Entry[])[] {
+  const packs: Entry[][] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    const size = entry.fields.reduce((sum, field) => sum + field.length, 0);
+    const last = packs.at(-1);
+    if (last === undefined || last.length >= packEntries || bytes + size > packBytes) {
+      packs.push([entry]);
+      bytes = size;
+    } else {
+      last.push(entry);
+      bytes += size;
+    }
+  }
+  return packs;
+}
+
+function packed(firstId: EntryId, entries: readonly Entry[]): Buffer {
+  const shared = (entries[0]?.fields ?? []).filter((_, at) => at % 2 === 0);
+  const writer = new ListpackWriter();
+  writer.integer(entries.length).integer(0).integer(shared.length);
+  for (const name of shared) writer.string(name);
+  writer.integer(0);
+  const first = partsOf(firstId);
+  for (const { id, fields } of entries) {
+    const { ms, sequence } = partsOf(id);
+    const isSame =
+      fields.length === shared.length * 2 &&
+      shared.every((name, at) => name.equals(fields[at * 2] as Buffer));
+    writer.integer(isSame ? flags.sameFields : 0);
+    writer.integer(BigInt.asIntN(64, ms - first.ms));
+    writer.integer(BigInt.asIntN(64, sequence - first.sequence));
+    if (!isSame) writer.integer(fields.length / 2);
+    const kept = isSame ? fields.filter((_, at) => at % 2 === 1) : fields;
+    for (const field of kept) writer.string(field);
+    writer.integer(kept.length + (isSame ? 3 : 4));
+  }
+  return writer.done();
+}
+
+function writeGroup(writer: RdbWriter, group: RdbGroup): void {
+  const { name, lastId, entriesRead, pending, consumers } = group;
+  writer.mapText(name);
+  writeId(writer, lastId);
+  writer.longLength(entriesRead === undefined ? unknownCount : BigInt(entriesRead));
+  writer.lengthOf(pending.length);
+  for (const { id, deliveredAtMs, deliveries } of pending) {
+    writer.bytes(fromMapKey(id)).instantMs(deliveredAtMs).lengthOf(deliveries);
+  }
+  writer.lengthOf(consumers.length);
+  const idsOf = new Map(consumers.map((consumer) => [consumer.name, [] as EntryId[]]));
+  for (const { consumer, id } of pending) idsOf.get(consumer)?.push(id);
+  for (const consumer of consumers) {
+    const ids = idsOf.get(consumer.name) ?? [];
+    writer.mapText(consumer.name).instantMs(consumer.seenAtMs).lengthOf(ids.length);
+    for (const id of ids) writer.bytes(fromMapKey(id));
+  }
+}
+
+function readId(reader: RdbReader): EntryId {
+  return idOf(reader.longLength(), reader.longLength());
+}
+
+function writeId(writer: RdbWriter, id: EntryId): void {
+  const { ms, sequence } = partsOf(id);
+  writer.longLength(ms).longLength(sequence);
+}
+
+function idOf(ms: bigint, sequence: bigint): EntryId {
+  const bytes = Buffer.allocUnsafe(idBytes);
+  bytes.writeBigUInt64BE(BigInt.asUintN(64, ms), 0);
+  bytes.writeBigUInt64BE(BigInt.asUintN(64, sequence), 8);
+  return mapKey(bytes);
+}
+
+function partsOf(id: EntryId): { readonly ms: bigint; readonly sequence: bigint } {
+  const bytes = fromMapKey(id);
+  return { ms: bytes.readBigUInt64BE(0), sequence: bytes.readBigUInt64BE(8) };
+}
+
+function integerOf(text: Buffer): bigint {
+  const digits = text.toString('latin1');
+  if (!/^-?\d{1,20}$/.test(digits)) throw new CodecError('an entry of a stream is malformed');
+  return BigInt(digits);
+}
+
+function listOf<T>(reader: RdbReader, read: () => T): T[] {
+  const count = reader.count();
+  const items: T[] = [];
+  for (let at = 0; at < count; at += 1) items.push(read());
+  return items;
+}

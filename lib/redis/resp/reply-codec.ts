@@ -1,0 +1,303 @@
+/**
+ * Replies between nodes: the answers to a batch that a peer ran for us. RESP does not fit here: it
+ * loses differences that clients never see (number or bigint, status or string) and differs between
+ * RESP2 and RESP3. In this form every reply is decoded to what it was.
+ *
+ *   u8 code, then by code
+ *   null, null array, none             nothing
+ *   number, double, decimal            8 bytes, IEEE 754
+ *   bigint                             8 bytes, signed
+ *   boolean                            u8, 1 for true
+ *   bytes, text, status, error, verbatim   varint length | bytes
+ *   array, set                         varint count | replies
+ *   map, pairs, grouped                varint count | keys and values in turn
+ *   indexed                            as bytes; numbered from 0 in the order of appearance
+ *   repeated                           varint index of an earlier indexed value
+ *   oversized                          nothing
+ *
+ * Replies are nested at most `replyDepthMax` deep, so that no input can overflow the stack.
+ */
+import { AssertionFailure } from '../../base/assert.ts';
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { brieflyFrom } from '../../base/bytes.ts';
+import { decodeErrorCode } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { nothing } from '../../base/later.ts';
+import { longMin } from '../../base/long-turns.ts';
+import { RepeatedValues, repeatedBytesMin } from './repeated-values.ts';
+import {
+  DecimalReply,
+  DoubleReply,
+  ErrorReply,
+  GroupedReply,
+  MapReply,
+  noReply,
+  nullArray,
+  oversizedReply,
+  PairsReply,
+  type Reply,
+  SetReply,
+  SimpleString,
+  Verbatim,
+} from './reply.ts';
+import { replyBytes } from './reply-size.ts';
+
+/** Only replies of scripts lie deeper than a few levels. */
+export const replyDepthMax = 128;
+
+const tooDeep = `ERR a reply between nodes has ${replyDepthMax} levels at most`;
+
+/** Part of the wire format: append only. */
+const codes = {
+  null: 0,
+  nullArray: 1,
+  none: 2,
+  number: 3,
+  double: 4,
+  bigint: 5,
+  bytes: 6,
+  text: 7,
+  simple: 8,
+  error: 9,
+  verbatim: 10,
+  array: 11,
+  set: 12,
+  map: 13,
+  boolean: 14,
+  pairs: 15,
+  decimal: 16,
+  grouped: 17,
+  /** Older members cannot decode this, and tell their client that the outcome is uncertain. */
+  oversized: 18,
+  indexed: 19,
+  repeated: 20,
+} as const;
+
+type KindOfReply = Extract<Reply, { readonly kind: string }>;
+type Read = (reader: ByteReader, level: Level) => Reply;
+
+/** How deep a reply lies, and what is called with each item of a long one. */
+interface Level {
+  readonly depth: number;
+  readonly goesOn: () => void;
+  /** When writing: set if repeated values are replaced by references. */
+  readonly repeats: RepeatedValues | undefined;
+  /** When reading: the indexed values so far. */
+  readonly indexed: Buffer[];
+}
+
+function below({ depth, goesOn, repeats, indexed }: Level): Level {
+  return { depth: depth + 1, goesOn, repeats, indexed };
+}
+
+/** Readers, by code. */
+const reads: readonly Read[] = [
+  () => null,
+  () => nullArray,
+  () => noReply,
+  readDouble,
+  (reader) => new DoubleReply(readDouble(reader)),
+  (reader) => reader.int64(),
+  (reader) => readBytes(reader),
+  (reader) => readText(reader),
+  (reader) => new SimpleString(readText(reader)),
+  (reader) => {
+    const text = readText(reader);
+    return new ErrorReply(text, false, decodeErrorCode(text));
+  },
+  (reader) => new Verbatim(readText(reader)),
+  readReplies,
+  (reader, level) => new SetReply(readReplies(reader, level)),
+  (reader, level) => new MapReply(readEntries(reader, level)),
+  (reader) => reader.byte() === 1,
+  (reader, level) => new PairsReply(readEntries(reader, level)),
+  (reader) => new DecimalReply(readDouble(reader)),
+  (reader, level) => new GroupedReply(readEntries(reader, level)),
+  () => oversizedReply,
+  readIndexed,
+  readRepeated,
+];
+
+const usualBytes = 256;
+/** Smaller replies are not searched for repeated values. */
+const searchedBytesMin = 1024 * 1024;
+/** Reserved memory costs nothing until it is written, but a Buffer has a maximum length. */
+const reservedBytesMax = 1024 ** 3;
+
+/** `sharesValues` requires a receiver that knows the codes `indexed` and `repeated`. */
+export function encodeReply(
+  reply: Reply,
+  goesOn: () => void = nothing,
+  sharesValues = false,
+): Buffer {
+  const bytes = replyBytes(reply);
+  const writer = new ByteWriter(usualBytes + Math.min(bytes, reservedBytesMax));
+  const repeats = sharesValues && bytes >= searchedBytesMin ? new RepeatedValues() : undefined;
+  write(writer, reply, { depth: 0, goesOn, repeats, indexed: [] });
+  return writer.done();
+}
+
+/** The bytes in the reply are views of `source`. Throws a CodecError. */
+export function decodeReply(source: Buffer): Reply {
+  const reader = new ByteReader('a reply', source);
+  const reply = readReply(reader);
+  reader.finish();
+  return reply;
+}
+
+/** As `decodeReply`, for a reply that something follows. */
+export function readReply(reader: ByteReader, goesOn: () => void = nothing): Reply {
+  return read(reader, { depth: 0, goesOn, repeats: undefined, indexed: [] });
+}
+
+function write(writer: ByteWriter, reply: Reply, level: Level): void {
+  if (level.depth > replyDepthMax) throw new RedisError(tooDeep);
+  if (reply === null) writer.byte(codes.null);
+  else if (typeof reply === 'number') writeDouble(writer.byte(codes.number), reply);
+  else if (typeof reply === 'boolean') writer.byte(codes.boolean).byte(Number(reply));
+  else if (typeof reply === 'bigint') {
+    writer.byte(codes.bigint).fill(8, (target, at) => target.writeBigInt64BE(reply, at));
+  } else if (typeof reply === 'string') writeText(writer.byte(codes.text), reply);
+  else if (Buffer.isBuffer(reply)) writeBulk(writer, reply, level);
+  else if ('kind' in reply) writeKind(writer, reply, level);
+  else writeReplies(writer.byte(codes.array), reply, level);
+}
+
+function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
+  switch (reply.kind) {
+    case 'null-array':
+      writer.byte(codes.nullArray);
+      break;
+    case 'none':
+    case 'oversized':
+      writer.byte(codes[reply.kind]);
+      break;
+    case 'double':
+    case 'decimal':
+      writeDouble(writer.byte(codes[reply.kind]), reply.value);
+      break;
+    case 'bulk':
+      writeBulk(writer, reply.text, level);
+      break;
+    case 'simple':
+    case 'error':
+    case 'verbatim':
+      writeText(writer.byte(codes[reply.kind]), reply.text);
+      break;
+    case 'set':
+      writeReplies(writer.byte(codes.set), reply.items, level);
+      break;
+    case 'map':
+    case 'pairs':
+    case 'grouped':
+      writeEntries(writer.byte(codes[reply.kind]), reply.entries, level);
+      break;
+    case 'prepared':
+      write(writer, reply.reply, level);
+      break;
+    case 'packed':
+      writer.bytes(reply.encoded);
+      break;
+    case 'header':
+      throw new AssertionFailure('a streamed reply is never forwarded');
+    case 'push':
+    case 'replies':
+      throw new AssertionFailure('a command that subscribes runs where its client is');
+    default:
+      reply satisfies never;
+  }
+}
+
+function writeBulk(writer: ByteWriter, value: Buffer | string, { repeats }: Level): void {
+  const isIndexed = repeats !== undefined && value.length >= repeatedBytesMin;
+  const index = isIndexed ? repeats.indexOrAdd(value) : undefined;
+  if (index !== undefined) writer.byte(codes.repeated).varint(index);
+  else {
+    writer.byte(isIndexed ? codes.indexed : codes.bytes);
+    writer.text(typeof value === 'string' ? brieflyFrom(value) : value);
+  }
+}
+
+function writeDouble(writer: ByteWriter, value: number): void {
+  writer.fill(8, (target, at) => target.writeDoubleBE(value, at));
+}
+
+function writeText(writer: ByteWriter, text: string): void {
+  writer.text(Buffer.from(text));
+}
+
+function writeReplies(writer: ByteWriter, replies: readonly Reply[], level: Level): void {
+  writer.varint(replies.length);
+  const inner = below(level);
+  for (const reply of replies) {
+    if (replies.length >= longMin) level.goesOn();
+    write(writer, reply, inner);
+  }
+}
+
+function writeEntries(writer: ByteWriter, entries: MapReply['entries'], level: Level): void {
+  writer.varint(entries.length);
+  const inner = below(level);
+  for (const [key, value] of entries) {
+    if (entries.length >= longMin) level.goesOn();
+    write(writer, key, inner);
+    write(writer, value, inner);
+  }
+}
+
+function read(reader: ByteReader, level: Level): Reply {
+  if (level.depth > replyDepthMax) throw reader.error('lies too deep');
+  const code = reader.byte();
+  const readRest = reads[code];
+  if (readRest === undefined) throw new CodecError(`reply code ${code} is not known`);
+  return readRest(reader, level);
+}
+
+function readDouble(reader: ByteReader): number {
+  return reader.bytes(8).readDoubleBE(0);
+}
+
+function readBytes(reader: ByteReader): Buffer {
+  return reader.bytes(reader.varint());
+}
+
+function readIndexed(reader: ByteReader, { indexed }: Level): Buffer {
+  const value = readBytes(reader);
+  indexed.push(value);
+  return value;
+}
+
+function readRepeated(reader: ByteReader, { indexed }: Level): Buffer {
+  const value = indexed[reader.varint()];
+  if (value === undefined) throw reader.error('refers to a value that it does not contain');
+  return value;
+}
+
+function readText(reader: ByteReader): string {
+  return readBytes(reader).toString();
+}
+
+function readReplies(reader: ByteReader, level: Level): Reply[] {
+  const count = reader.varint();
+  reader.need(count);
+  const replies: Reply[] = [];
+  const inner = below(level);
+  for (let index = 0; index < count; index += 1) {
+    if (count >= longMin) level.goesOn();
+    replies.push(read(reader, inner));
+  }
+  return replies;
+}
+
+function readEntries(reader: ByteReader, level: Level): [Reply, Reply][] {
+  const count = reader.varint();
+  reader.need(count * 2);
+  const entries: [Reply, Reply][] = [];
+  const inner = below(level);
+  for (let index = 0; index < count; index += 1) {
+    if (count >= longMin) level.goesOn();
+    entries.push([read(reader, inner), read(reader, inner)]);
+  }
+  return entries;
+}

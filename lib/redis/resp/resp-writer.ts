@@ -1,0 +1,443 @@
+/**
+ * Encodes replies in RESP2 or RESP3. `write` copies the bytes of a reply, so a reply may hold views
+ * that are valid only in this turn. Bytes returned by `take` never change and may wait in a socket
+ * for any time.
+ *
+ * All writers of a server fill the same pages, one behind the other. Replies that one connection
+ * gets in one turn lie side by side, so they leave as one chunk, in one socket write; ten thousand
+ * idle connections hold nothing; and nothing is allocated per reply.
+ *
+ * A large aggregate is not encoded by `write`. It joins a backlog, which `take` encodes one portion
+ * at a time. Its borrowed views are copied, but Buffers that own their memory must not change.
+ */
+import {
+  borrowedBytesMax,
+  copyInto,
+  copyText,
+  emptyBytes,
+  fromMapKey,
+  isBytes,
+  own,
+  view,
+} from '../../base/bytes.ts';
+import { decimalText, doubleText } from '../../base/double-text.ts';
+import { nothing } from '../../base/later.ts';
+import { longMin } from '../../base/long-turns.ts';
+import { type AggregateHeader, Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
+import { Backlog, BackloggedReply } from './reply-backlog.ts';
+import { decodeReply } from './reply-codec.ts';
+import { itemCount, replyBytes } from './reply-size.ts';
+
+export type Protocol = 2 | 3;
+
+type KindOfReply = Extract<Reply, { readonly kind: string }>;
+
+const pageBytes = 64 * 1024;
+/** Longer bulks get a chunk of their own, so that they do not cut pages into pieces. */
+const pagedBulkBytesMax = 16 * 1024;
+/** Shorter chunks leave as one: each costs a socket as much as copying so many bytes. */
+const joinedBytesMax = 4 * 1024;
+/** Mark, 20 characters of a 64-bit integer, CRLF, and some. */
+const headerBytesMax = 32;
+/** Larger aggregates go to the backlog. */
+const eagerBytesMax = 4 * 1024 * 1024;
+/** How much of the backlog one call of `take` encodes. */
+const portionBytes = 1024 * 1024;
+/** Below this average item size, the encoded reply is smaller than the objects it is made of. */
+const backloggedItemBytesMin = 64;
+
+const carriageReturn = 0x0d;
+const lineFeed = 0x0a;
+const zero = 0x30;
+const simpleMark = 0x2b;
+const errorMark = 0x2d;
+const integerMark = 0x3a;
+const bulkMark = 0x24;
+const arrayMark = 0x2a;
+const setMark = 0x7e;
+const pushMark = 0x3e;
+const mapMark = 0x25;
+const verbatimMark = 0x3d;
+const doubleMark = 0x2c;
+const aggregateMarks = { array: arrayMark, set: setMark, push: pushMark, map: mapMark } as const;
+
+const crlf = '\r\n';
+const okBytes = Buffer.from('+OK\r\n');
+const queuedBytes = Buffer.from('+QUEUED\r\n');
+const booleanBytes = { true: Buffer.from('#t\r\n'), false: Buffer.from('#f\r\n') } as const;
+const nullBytes = { 2: Buffer.from('$-1\r\n'), 3: Buffer.from('_\r\n') } as const;
+const nullArrayBytes = { 2: Buffer.from('*-1\r\n'), 3: Buffer.from('_\r\n') } as const;
+const verbatimFormat = 'txt:';
+
+/** The pages that all writers of a server fill. */
+export class OutputPages {
+  page: Buffer = Buffer.allocUnsafeSlow(pageBytes);
+  /** First free byte. */
+  at = 0;
+  readonly goesOn: () => void;
+
+  /** `goesOn`: called with each item of a long reply. */
+  constructor(goesOn: () => void = nothing) {
+    this.goesOn = goesOn;
+  }
+
+  turn(bytesMin: number): void {
+    this.page = Buffer.allocUnsafeSlow(Math.max(pageBytes, bytesMin));
+    this.at = 0;
+  }
+}
+
+export class ReplyWriter {
+  readonly #pages: OutputPages;
+  /** Whole chunks before the open piece, which is #page from #start to #end. */
+  #chunks: Buffer[] = [];
+  #chunkBytes = 0;
+  #page: Buffer = emptyBytes;
+  #start = 0;
+  #end = 0;
+  /** Output that precedes #chunks. Undefined unless a large reply is pending. */
+  #backlog: Backlog | undefined;
+  /** Set once an `oversizedReply` was written. The output has a gap and must not be sent. */
+  hasOverflowed = false;
+
+  constructor(pages: OutputPages) {
+    this.#pages = pages;
+  }
+
+  /** Bytes written and not yet taken. */
+  get bytes(): number {
+    return (this.#backlog?.bytes ?? 0) + this.#chunkBytes + this.#end - this.#start;
+  }
+
+  /** True if `take` would return only the next portion of the output. */
+  get hasBacklog(): boolean {
+    return this.#backlog !== undefined;
+  }
+
+  write(reply: Reply, protocol: Protocol): void {
+    if (reply !== ok && isLarge(reply)) {
+      this.#defer(new BackloggedReply(reply, protocol, this.#pages.goesOn));
+    } else this.#writeNow(reply, protocol);
+  }
+
+  #writeNow(reply: Reply, protocol: Protocol): void {
+    this.#open();
+    this.#encode(reply, protocol);
+    this.#end = this.#pages.at;
+  }
+
+  #defer(part: Buffer | BackloggedReply): void {
+    this.#backlog ??= new Backlog();
+    for (const chunk of this.#takeChunks()) this.#backlog.push(chunk);
+    this.#backlog.push(part);
+  }
+
+  /** Moves the output of another writer of the same pages to the end of this one. */
+  append(other: ReplyWriter): void {
+    this.hasOverflowed ||= other.hasOverflowed;
+    const backlog = other.#backlog;
+    other.#backlog = undefined;
+    for (let part = backlog?.shift(); part; part = backlog?.shift()) this.#defer(part);
+    const chunks = other.#takeChunks();
+    this.#close();
+    for (const chunk of chunks) this.#pushChunk(chunk);
+  }
+
+  /** Removes and returns the next portion of the backlog, or all output if there is no backlog. */
+  take(): Buffer[] {
+    const backlog = this.#backlog;
+    if (backlog === undefined) return this.#takeChunks();
+    const portion = new ReplyWriter(this.#pages);
+    while (backlog.bytes > 0 && portion.bytes < portionBytes) {
+      const part = backlog.shift();
+      if (part instanceof BackloggedReply) {
+        while (part.length > 0 && portion.bytes < portionBytes) {
+          portion.#writeNow(part.next(), part.protocol);
+        }
+        if (part.length > 0) backlog.unshift(part);
+      } else if (part !== undefined) {
+        portion.#close();
+        portion.#pushChunk(part);
+      }
+    }
+    if (backlog.bytes === 0) this.#backlog = undefined;
+    this.hasOverflowed ||= portion.hasOverflowed;
+    return portion.#takeChunks();
+  }
+
+  #takeChunks(): Buffer[] {
+    this.#close();
+    if (this.#chunks.length > 1) this.#join();
+    const chunks = this.#chunks;
+    this.#chunks = [];
+    this.#chunkBytes = 0;
+    this.#page = emptyBytes;
+    this.#start = 0;
+    this.#end = 0;
+    return chunks;
+  }
+
+  /** Replies of several connections lie among each other where a message goes to all of them. */
+  #join(): void {
+    const chunks = this.#chunks;
+    this.#chunks = [];
+    this.#chunkBytes = 0;
+    this.#open();
+    for (const chunk of chunks) {
+      if (chunk.length < joinedBytesMax) this.#bytes(chunk);
+      else this.#addWhole(chunk);
+    }
+    this.#leavePage();
+  }
+
+  #open(): void {
+    const pages = this.#pages;
+    if (this.#page === pages.page && this.#end === pages.at) return;
+    this.#close();
+    this.#page = pages.page;
+    this.#start = pages.at;
+    this.#end = pages.at;
+  }
+
+  #close(): void {
+    if (this.#end === this.#start) return;
+    this.#pushChunk(view(this.#page, this.#start, this.#end));
+    this.#start = this.#end;
+  }
+
+  #pushChunk(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#chunkBytes += chunk.length;
+  }
+
+  #encode(reply: Reply, protocol: Protocol): void {
+    if (reply === ok) this.#bytes(okBytes);
+    else if (reply === queued) this.#bytes(queuedBytes);
+    else if (reply === null) this.#bytes(nullBytes[protocol]);
+    else if (isBytes(reply)) this.#bulk(reply);
+    else if (reply instanceof Bulk) this.#text(reply.text);
+    else if (typeof reply === 'number') this.#header(integerMark, reply);
+    else if (typeof reply === 'string') this.#bulk(Buffer.from(reply));
+    else if (typeof reply === 'bigint') this.#line(integerMark, String(reply));
+    else if (typeof reply === 'boolean') this.#boolean(reply, protocol);
+    else if ('kind' in reply) this.#encodeKind(reply, protocol);
+    else this.#items('array', reply, protocol);
+  }
+
+  #encodeKind(reply: KindOfReply, protocol: Protocol): void {
+    const modern = protocol === 3;
+    switch (reply.kind) {
+      case 'bulk':
+        this.#text(reply.text);
+        break;
+      case 'simple':
+        this.#line(simpleMark, reply.text);
+        break;
+      case 'error':
+        this.#line(errorMark, reply.text);
+        break;
+      case 'null-array':
+        this.#bytes(nullArrayBytes[protocol]);
+        break;
+      case 'map':
+        this.#map(reply, protocol);
+        break;
+      case 'pairs':
+        if (modern) this.#items('array', reply.entries, protocol);
+        else this.#map(reply, protocol);
+        break;
+      case 'grouped':
+        if (modern) this.#map(reply, protocol);
+        else this.#items('array', reply.entries, protocol);
+        break;
+      case 'set':
+      case 'push':
+        this.#items(reply.kind, reply.items, protocol);
+        break;
+      case 'replies':
+        for (const one of reply.replies) this.#encode(one, protocol);
+        break;
+      case 'verbatim':
+        if (modern) this.#bulk(Buffer.from(verbatimFormat + reply.text), verbatimMark);
+        else this.#bulk(Buffer.from(reply.text));
+        break;
+      case 'double':
+        this.#double(Number.isNaN(reply.value) ? 'nan' : doubleText(reply.value), protocol);
+        break;
+      case 'decimal':
+        this.#double(decimalText(reply.value), protocol);
+        break;
+      case 'header':
+        this.#aggregateHeader(reply.type, reply.count, protocol);
+        break;
+      case 'packed':
+        this.#encode(decodeReply(reply.encoded), protocol);
+        break;
+      case 'oversized':
+        this.hasOverflowed = true;
+        break;
+      case 'none':
+        break;
+      case 'prepared':
+        this.#addWhole(reply.bytes(protocol, (whole) => encodeWhole(whole, protocol)));
+        break;
+      default:
+        reply satisfies never;
+    }
+  }
+
+  #double(text: string, protocol: Protocol): void {
+    if (protocol === 3) this.#line(doubleMark, text);
+    else this.#text(text);
+  }
+
+  #boolean(reply: boolean, protocol: Protocol): void {
+    if (protocol === 3) this.#bytes(booleanBytes[reply ? 'true' : 'false']);
+    else this.#header(integerMark, Number(reply));
+  }
+
+  #aggregateHeader(type: AggregateHeader['type'], count: number, protocol: Protocol): void {
+    if (protocol === 3) this.#header(aggregateMarks[type], count);
+    else this.#header(arrayMark, type === 'map' ? 2 * count : count);
+  }
+
+  #items(type: AggregateHeader['type'], items: readonly Reply[], protocol: Protocol): void {
+    this.#aggregateHeader(type, items.length, protocol);
+    const isLong = items.length >= longMin;
+    for (const item of items) {
+      if (isLong) this.#pages.goesOn();
+      this.#encode(item, protocol);
+    }
+  }
+
+  #map({ entries }: Pick<MapReply, 'entries'>, protocol: Protocol): void {
+    const count = entries.length;
+    this.#aggregateHeader('map', count, protocol);
+    for (const [key, value] of entries) {
+      if (count >= longMin) this.#pages.goesOn();
+      this.#encode(key, protocol);
+      this.#encode(value, protocol);
+    }
+  }
+
+  #bulk(bytes: Buffer, mark: number = bulkMark): void {
+    const length = bytes.length;
+    this.#header(mark, length);
+    if (length > pagedBulkBytesMax) {
+      this.#leavePage();
+      this.#pushChunk(length > borrowedBytesMax ? bytes : own(bytes));
+      this.#room(crlf.length);
+    } else {
+      this.#room(length + crlf.length);
+      this.#copy(bytes);
+    }
+    this.#endLine();
+  }
+
+  /** As `#bulk`, of bytes as text. */
+  #text(text: string): void {
+    const { length } = text;
+    if (length > pagedBulkBytesMax) {
+      this.#bulk(fromMapKey(text));
+      return;
+    }
+    this.#room(headerBytesMax + length + crlf.length);
+    this.#header(bulkMark, length);
+    this.#pages.at = copyText(this.#pages.page, this.#pages.at, text);
+    this.#endLine();
+  }
+
+  /** Adds bytes that never change, without a copy. */
+  #addWhole(bytes: Buffer): void {
+    this.#leavePage();
+    this.#pushChunk(bytes);
+  }
+
+  /** One line of text; CR and LF would end it early and are sent as spaces. */
+  #line(mark: number, text: string): void {
+    const flat = text.includes('\r') || text.includes('\n') ? text.replace(/[\r\n]/g, ' ') : text;
+    const bytes = Buffer.from(flat);
+    this.#room(headerBytesMax);
+    this.#byte(mark);
+    this.#room(bytes.length + crlf.length);
+    this.#copy(bytes);
+    this.#endLine();
+  }
+
+  /** Mark, decimal integer, CRLF. */
+  #header(mark: number, value: number): void {
+    this.#room(headerBytesMax);
+    this.#byte(mark);
+    if (value >= 0 && value < 10) this.#byte(zero + value);
+    else if (value >= 0 && value <= 0x7fffffff) this.#digits(value);
+    else this.#copy(Buffer.from(String(value)));
+    this.#endLine();
+  }
+
+  #digits(value: number): void {
+    const { page } = this.#pages;
+    let stop = this.#pages.at;
+    for (let rest = value; rest > 0; rest = (rest / 10) | 0) stop += 1;
+    this.#pages.at = stop;
+    for (let rest = value; rest > 0; rest = (rest / 10) | 0) {
+      stop -= 1;
+      page[stop] = zero + (rest % 10);
+    }
+  }
+
+  #byte(byte: number): void {
+    this.#pages.page[this.#pages.at] = byte;
+    this.#pages.at += 1;
+  }
+
+  #endLine(): void {
+    this.#byte(carriageReturn);
+    this.#byte(lineFeed);
+  }
+
+  #bytes(constant: Buffer): void {
+    this.#room(constant.length);
+    this.#copy(constant);
+  }
+
+  /** The caller has made room with #room. */
+  #copy(bytes: Buffer): void {
+    const { page, at } = this.#pages;
+    copyInto(page, at, bytes);
+    this.#pages.at = at + bytes.length;
+  }
+
+  /** Makes sure that `bytes` can be written in one piece. */
+  #room(bytes: number): void {
+    const pages = this.#pages;
+    if (pages.at + bytes <= pages.page.length) return;
+    this.#leavePage();
+    pages.turn(bytes);
+    this.#page = pages.page;
+    this.#start = 0;
+    this.#end = 0;
+  }
+
+  /** Ends the open piece: it becomes a chunk. */
+  #leavePage(): void {
+    this.#end = this.#pages.at;
+    this.#close();
+  }
+}
+
+function isLarge(reply: Reply): boolean {
+  const count = itemCount(reply);
+  return count > 0 && replyBytes(reply) > Math.max(eagerBytesMax, count * backloggedItemBytesMin);
+}
+
+/** For replies that are encoded apart from those of connections. */
+const apart = new OutputPages();
+
+function encodeWhole(reply: Reply, protocol: Protocol): Buffer {
+  const writer = new ReplyWriter(apart);
+  writer.write(reply, protocol);
+  const chunks = writer.take();
+  while (writer.bytes > 0) chunks.push(...writer.take());
+  const [only = emptyBytes, ...more] = chunks;
+  return more.length === 0 ? only : Buffer.concat([only, ...more]);
+}

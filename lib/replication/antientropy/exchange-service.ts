@@ -1,0 +1,149 @@
+/**
+ * The side of an exchange that answers (exchange.ts). A node takes part in one exchange at a time:
+ * otherwise two peers that both find it behind would send it everything twice. A refused peer tries
+ * again later.
+ */
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { isSame } from '../../base/keyed-hash.ts';
+import type { Later } from '../../base/later.ts';
+import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import { differing, leavesAtOnce, partitionsAtOnce, slotsAtOnce } from './exchange.ts';
+import type { LeafRecords } from './leaf-reader.ts';
+import { leavesPerSlot } from './leaves.ts';
+import { syncKinds } from './peer-kinds.ts';
+import {
+  addLarge,
+  addOffer,
+  decodeHashes,
+  decodeLeaves,
+  decodeStretchRequest,
+  encodeDiffering,
+  encodeMasks,
+  encodeStretch,
+  type OfferedRecord,
+  type StretchRequest,
+} from './sync-messages.ts';
+import type { SyncPorts } from './sync-ports.ts';
+
+/** An answer ends after the leaf with which it exceeds this size. */
+const answerBytes = 256 * 1024;
+/** A peer that asks nothing for so long has ended the exchange, or is dead. */
+const partnerMs = 2000;
+
+export class ExchangeService {
+  readonly #ports: SyncPorts;
+  /** The peer that this node is asking. */
+  asked: PeerId | undefined;
+  #asker: PeerId | undefined;
+  #askedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(ports: SyncPorts) {
+    this.#ports = ports;
+  }
+
+  /** The other side of the current exchange, no matter which one began it. */
+  get partner(): PeerId | undefined {
+    if (this.asked !== undefined) return this.asked;
+    const { clock } = this.#ports.system;
+    return clock.monotonicMs() - this.#askedAtMs < partnerMs ? this.#asker : undefined;
+  }
+
+  start(): void {
+    const { trees, ring } = this.#ports;
+    this.#handle(syncKinds.roots, (body) => {
+      const { version, items } = decodeHashes(body, 1, partitionsAtOnce);
+      this.#refuseOther(version);
+      const slotsEach = slotCount / ring.partitions;
+      const other = items.filter(({ at, hashes }) => {
+        const [root] = hashes;
+        return (
+          root !== undefined && !isSame(root, trees.root(at * slotsEach, (at + 1) * slotsEach))
+        );
+      });
+      return encodeDiffering(
+        other.map(({ at }) => ({
+          at,
+          hashes: Array.from({ length: slotsEach }, (_, part) => trees.slot(at * slotsEach + part)),
+        })),
+      );
+    });
+    this.#handle(syncKinds.leaves, (body) => {
+      const { version, items } = decodeHashes(body, leavesPerSlot, slotsAtOnce);
+      this.#refuseOther(version);
+      return encodeMasks(
+        items.map(({ at, hashes }) =>
+          differing(hashes, (part) => trees.leaf(at * leavesPerSlot + part)).reduce(
+            (mask, part) => mask | (1 << part),
+            0,
+          ),
+        ),
+      );
+    });
+    this.#handle(syncKinds.records, (body, from) => {
+      const { version, leaves } = decodeLeaves(body, leavesAtOnce);
+      this.#refuseOther(version);
+      return this.#offer(leaves, ring.knowsStretches(from));
+    });
+    this.#handle(syncKinds.stretch, (body) => {
+      const request = decodeStretchRequest(body);
+      this.#refuseOther(request.version);
+      return this.#offerStretch(request);
+    });
+  }
+
+  async #offer(leaves: readonly number[], byStretches: boolean): Promise<Buffer> {
+    const { background, reader, mend } = this.#ports;
+    const writer = new ByteWriter(4096);
+    for (const leaf of leaves) {
+      await background.slice();
+      const records = await (byStretches ? reader.readSmall(leaf) : reader.read(leaf));
+      for (const place of records?.corrupt ?? []) void mend(place);
+      if (records === undefined) addLarge(writer);
+      else addOffer(writer, offerOf(records));
+      if (writer.length > answerBytes) break;
+    }
+    return writer.done();
+  }
+
+  async #offerStretch({ from, to, hash }: StretchRequest): Promise<Buffer> {
+    const { background, reader, mend } = this.#ports;
+    await background.slice();
+    const own = await reader.sum({ from, to });
+    if (own.end.equals(to) && isSame(own.hash, hash)) return emptyBytes;
+    const records = await reader.stretch({ from, to });
+    for (const place of records.corrupt) void mend(place);
+    return encodeStretch(records.end, offerOf(records));
+  }
+
+  #handle(kind: number, handler: (body: Buffer, from: PeerId) => Later<Buffer>): void {
+    const { transport, refuse } = this.#ports;
+    const handle: Handler = ({ from, body }) => {
+      refuse(from);
+      if (this.partner !== undefined && this.partner !== from) {
+        throw new RedisError('ERR another exchange is under way');
+      }
+      this.#asker = from;
+      this.#askedAtMs = this.#ports.system.clock.monotonicMs();
+      return handler(body, from);
+    };
+    transport.handle(kind, handle);
+  }
+
+  #refuseOther(version: number): void {
+    const { trees, ring } = this.#ports;
+    if (!trees.complete) throw new RedisError('ERR the hash trees are being rebuilt');
+    if (version === ring.version) return;
+    throw new RedisError(`ERR layout ${version} is not the one read from, ${ring.version} is`);
+  }
+}
+
+function offerOf({ entries, corrupt }: LeafRecords): readonly OfferedRecord[] {
+  const unreadable = { low: 0, high: 0, isFresh: false, isDead: false, isCorrupt: true };
+  return [
+    ...entries.map((entry) => ({ ...entry, isCorrupt: false })),
+    ...corrupt.map((place) => ({ ...unreadable, place })),
+  ];
+}

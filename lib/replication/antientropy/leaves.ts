@@ -1,0 +1,78 @@
+/** The leaves of the hash trees (hash-trees.ts), and the changes that go into them. */
+import type { Hash64 } from '../../base/keyed-hash.ts';
+import { fetched } from '../../base/prefetch.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+
+export const leavesPerSlot = 16;
+export const leafCount: number = slotCount * leavesPerSlot;
+/** How many positions of records (slot * 2^32 + hash32) share a leaf. */
+export const leafPositions: number = 2 ** 32 / leavesPerSlot;
+
+/** Two 32-bit halves for each leaf. */
+export type Leaves = Int32Array;
+
+/**
+ * Enough changes to read their leaves ahead together, and few enough to stay in the processor's
+ * caches.
+ */
+const lateMax = 64;
+
+/**
+ * Committed changes that are not in the leaves yet. The leaves take 2 MB and writes are spread over
+ * all of them, so some dozens are read from memory together (base/prefetch.ts).
+ */
+export class LateChanges {
+  #db = 0;
+  #count = 0;
+  readonly #leaves = new Int32Array(lateMax);
+  readonly #changes = new Int32Array(lateMax * 2);
+
+  /** False if there is no room for the change. */
+  add(db: number, leaf: number, { low, high }: Hash64): boolean {
+    const at = this.#count;
+    if (at === lateMax || (at > 0 && db !== this.#db)) return false;
+    this.#db = db;
+    this.#leaves[at] = leaf;
+    this.#changes[at * 2] = low;
+    this.#changes[at * 2 + 1] = high;
+    this.#count += 1;
+    return true;
+  }
+
+  /** Applies the changes to the leaves of their databases, in each of these sets. */
+  moveTo(...all: readonly Map<number, Leaves>[]): void {
+    if (this.#count === 0) return;
+    for (const byDatabase of all) this.#addTo(leavesOf(byDatabase, this.#db));
+    this.#count = 0;
+  }
+
+  #addTo(leaves: Leaves): void {
+    let sum = 0;
+    for (let at = 0; at < this.#count; at += 1) {
+      sum ^= leaves[(this.#leaves[at] as number) * 2] as number;
+    }
+    fetched(sum);
+    for (let at = 0; at < this.#count; at += 1) {
+      const word = (this.#leaves[at] as number) * 2;
+      leaves[word] = (leaves[word] as number) ^ (this.#changes[at * 2] as number);
+      leaves[word + 1] = (leaves[word + 1] as number) ^ (this.#changes[at * 2 + 1] as number);
+    }
+  }
+}
+
+export function leavesOf(byDatabase: Map<number, Leaves>, db: number): Leaves {
+  const known = byDatabase.get(db);
+  if (known !== undefined) return known;
+  const leaves = new Int32Array(leafCount * 2);
+  byDatabase.set(db, leaves);
+  return leaves;
+}
+
+export function addTo(leaves: Leaves, leaf: number, { low, high }: Hash64): void {
+  leaves[leaf * 2] = (leaves[leaf * 2] ?? 0) ^ low;
+  leaves[leaf * 2 + 1] = (leaves[leaf * 2 + 1] ?? 0) ^ high;
+}
+
+export function leafOf(slot: number, hash32: number): number {
+  return slot * leavesPerSlot + Math.floor(hash32 / leafPositions);
+}

@@ -1,0 +1,66 @@
+/**
+ * Reads all records of this node once a week, slot by slot. Otherwise a changed bit in a record
+ * that is never read might be found only after the other copies are gone too. Corrupt records are
+ * repaired from the other owners.
+ */
+import { StoreError } from '../../base/errors.ts';
+import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import type { Place } from '../../storage/records/place.ts';
+import type { HashTrees } from './hash-trees.ts';
+import type { LeafReader } from './leaf-reader.ts';
+
+export interface ScrubPorts {
+  readonly system: System;
+  readonly background: Background;
+  readonly trees: HashTrees;
+  readonly reader: LeafReader;
+  /** As in `SyncPorts`. */
+  mend(place: Place): Promise<boolean>;
+}
+
+const weekMs = 7 * 24 * 3_600_000;
+
+export class Scrub {
+  readonly #ports: ScrubPorts;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  /**
+   * The position is not stored over restarts: each process starts at a random slot, so all get
+   * their turn.
+   */
+  #next: number;
+
+  constructor(ports: ScrubPorts) {
+    this.#ports = ports;
+    this.#next = ports.system.random.below(slotCount);
+  }
+
+  start(): void {
+    this.#timer = this.#ports.system.timers.every(weekMs / slotCount, () => {
+      if (this.#running !== undefined || !this.#ports.trees.complete) return;
+      this.#running = this.#step().finally(() => {
+        this.#running = undefined;
+      });
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    await this.#running;
+  }
+
+  async #step(): Promise<void> {
+    const { reader, background, mend, system } = this.#ports;
+    const slot = this.#next;
+    this.#next = (slot + 1) % slotCount;
+    try {
+      await background.slice();
+      for (const place of await reader.check(slot)) await mend(place);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      system.log.verbose('a slot could not be checked', { slot, reason: error.message });
+    }
+  }
+}

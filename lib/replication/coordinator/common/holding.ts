@@ -1,0 +1,38 @@
+/** What one replica holds of a key or an element, as DYN.EXPLAIN shows it. */
+import { after, type Later } from '../../../base/later.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import { stateOf } from '../../../model/causal/record-codec.ts';
+import { fillsIn } from '../../../storage/records/fills.ts';
+import { headPlaceOf, type Place } from '../../../storage/records/place.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
+import type { Explanation } from './coordinator.ts';
+
+export type Holding = Pick<Explanation['owners'][number], 'version' | 'siblings'>;
+
+export const nothingHeld: Holding = { version: undefined, siblings: 0 };
+
+type Hash = (bytes: Buffer) => Buffer;
+
+export function holdingOf(replica: Replica, hash: Hash, place: Place): Later<Holding> {
+  return after(replica.readRecord(place), (record) =>
+    record.vv.length === 0 && place.isElement
+      ? cratedHolding(replica, hash, place)
+      : holdingIn(record, hash),
+  );
+}
+
+function holdingIn(record: Record, hash: Hash): Holding {
+  if (record.vv.length === 0) return nothingHeld;
+  return { version: hash(stateOf(record)).toString('hex'), siblings: record.siblings.length };
+}
+
+/** An element without a record of its own may be in a crate: its version is that of all crates. */
+function cratedHolding(replica: Replica, hash: Hash, place: Place): Later<Holding> {
+  return after(replica.readRecord(headPlaceOf(place)), (head) => {
+    const fills = fillsIn(head);
+    if (fills.length === 0) return nothingHeld;
+    return after(replica.drafts.shows(place), (isThere) =>
+      isThere ? { ...holdingIn({ vv: fills, siblings: [] }, hash), siblings: 1 } : nothingHeld,
+    );
+  });
+}

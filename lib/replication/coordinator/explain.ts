@@ -1,0 +1,83 @@
+/**
+ * DYN.EXPLAIN: which version of a key, or of an element, each owner holds, and which hints are
+ * under way.
+ */
+import type { Place } from '../../storage/records/place.ts';
+import type { HintKind } from '../../storage/records/standing.ts';
+import { askAll } from './common/ask-all.ts';
+import type { Explanation } from './common/coordinator.ts';
+import { readHead } from './common/heads.ts';
+import { holdingOf, nothingHeld } from './common/holding.ts';
+import type { AskingParts, Parts } from './common/parts.ts';
+import { peerKinds } from './common/peer-kinds.ts';
+import { encodeRead } from './reads/read-messages.ts';
+
+export type KnowledgeParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring' | 'trees'>;
+
+/** The knowledge of one member. Sent as JSON, because speed does not matter here. */
+export interface Knowledge {
+  /** null if it holds nothing. */
+  readonly version: string | null;
+  readonly siblings: number;
+  readonly hints: readonly { readonly target: string; readonly kind: HintKind }[];
+  /** Of all that it holds in the slot; left out while that is not known, and by older members. */
+  readonly slotHash?: string | undefined;
+}
+
+/** The knowledge of each member that answers. */
+export async function knowledgeOfAll(
+  parts: AskingParts & KnowledgeParts,
+  place: Place,
+): Promise<ReadonlyMap<number, Knowledge>> {
+  const answers = await askAll(parts, peerKinds.explain, requestFor(parts, place), {
+    here: () => ownKnowledge(parts, place),
+    decode: (body) => JSON.parse(body.toString()) as Knowledge,
+  });
+  return new Map(answers.map(({ member, answer }) => [member, answer]));
+}
+
+export async function explain(
+  parts: AskingParts & KnowledgeParts,
+  place: Place,
+): Promise<Explanation> {
+  const { ring } = parts;
+  const known = await knowledgeOfAll(parts, place);
+  return {
+    slot: place.slot,
+    partition: ring.partitionOf(place.slot),
+    layout: ring.reading.version,
+    owners: ring.ownersOf(place.slot).map((owner) => ({
+      node: ring.nameOf(owner),
+      state: ring.verdict(owner),
+      version: known.get(owner)?.version ?? undefined,
+      siblings: known.get(owner)?.siblings ?? 0,
+    })),
+    hints: [...known].flatMap(([member, { hints }]) =>
+      hints.map(({ target, kind }) => ({
+        holder: ring.nameOf(member),
+        target: ring.nameOf(ring.numberOf(target) ?? -1) || target,
+        kind,
+      })),
+    ),
+  };
+}
+
+export async function ownKnowledge(parts: KnowledgeParts, place: Place): Promise<Knowledge> {
+  const { ring, replica, hints, trees } = parts;
+  const targets = ring.members.map((_, member) => ring.idBytesOf(member));
+  const { version, siblings } = ring.isOwner(place.slot)
+    ? await holdingOf(replica, parts.mac, place)
+    : nothingHeld;
+  const listed = await hints.list(place, targets);
+  const hash = trees.complete ? trees.slot(place.slot) : undefined;
+  return {
+    slotHash: hash && `${hash.low} ${hash.high}`,
+    version: version ?? null,
+    siblings,
+    hints: listed.map(([target, kind]) => ({ target: target.toString('hex'), kind })),
+  };
+}
+
+export function requestFor(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Buffer {
+  return encodeRead(readHead(parts, place), 'whole', Buffer.alloc(0));
+}

@@ -1,0 +1,207 @@
+/**
+ * The coordinator of a ring with one member: N = R = W = 1, and the one replica is every quorum.
+ * `exclusive` here runs its body at once; `gated-coordinator.ts` gives it the data for itself.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { RedisError, StoreError } from '../../base/errors.ts';
+import { after, isLater, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import type { Record, VersionVector } from '../../model/causal/record.ts';
+import { partitionOf } from '../../model/ring/slots.ts';
+import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Element } from '../../storage/engine/element-keys.ts';
+import type { Locator } from '../../storage/records/place.ts';
+import { tallyExpiring, tallyLive } from '../../storage/records/tallies.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Scanner } from '../../storage/replica/scanner.ts';
+import { ownRequest, ownUpdate } from './common/borrowed.ts';
+import type {
+  Coordinator,
+  DatabaseCounts,
+  Explanation,
+  KeysCoordinator,
+  Page,
+  PlainReadOptions,
+  PutRequest,
+  UpdateResult,
+  WriteOptions,
+} from './common/coordinator.ts';
+import { holdingOf } from './common/holding.ts';
+import type { OperationCounts } from './common/operation-counts.ts';
+import {
+  decidePut,
+  decideUpdate,
+  Overwritten,
+  readsNothing,
+  type UpdateLimits,
+} from './common/update-core.ts';
+
+export interface LocalCoordinatorOptions {
+  readonly nodeName: () => string;
+  /** The version of the layout. */
+  readonly layout: () => number;
+  readonly partitions: number;
+  readonly locator: Locator;
+  /** See `Parts`. */
+  readonly mac: (bytes: Buffer) => Buffer;
+  /** The running counts of storage/engine/store.ts. */
+  readonly tally: (index: number) => number;
+  /**
+   * Settles when what has been decided so far can be found in the storage. A client may send a
+   * script that walks the keys behind writes that are not answered yet.
+   */
+  readonly readable: () => Later<void>;
+  readonly limits: () => UpdateLimits;
+  /** Whether the ring still has this one member. */
+  readonly isAlone: () => boolean;
+}
+
+const alone = { n: 1, r: 1, w: 1 } as const;
+const emptyValue = { kind: 'set', bytes: emptyBytes, expireAtMs: 0 } as const;
+
+export class LocalCoordinator implements Coordinator {
+  readonly #replica: Replica;
+  readonly #scanner: Scanner;
+  readonly #counts: OperationCounts;
+  readonly #locator: Locator;
+  readonly #options: LocalCoordinatorOptions;
+
+  constructor(
+    replica: Replica,
+    scanner: Scanner,
+    counts: OperationCounts,
+    options: LocalCoordinatorOptions,
+  ) {
+    this.#replica = replica;
+    this.#scanner = scanner;
+    this.#counts = counts;
+    this.#locator = options.locator;
+    this.#options = options;
+  }
+
+  quorum(): { readonly n: number; readonly r: number; readonly w: number } {
+    return alone;
+  }
+
+  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined> {
+    this.#counts.reads += 1;
+    const row = this.#replica.cached(this.#locator.hashOf(key), db, key);
+    if (row !== undefined) return this.#replica.plainReader.visibleIn(db, row, options?.borrows);
+    return this.#replica.readVisible(this.#locator.locate(db, key));
+  }
+
+  readRecord(db: number, key: Buffer): Later<Record | undefined> {
+    this.#counts.reads += 1;
+    return this.#replica.readRecord(this.#locator.locate(db, key));
+  }
+
+  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
+    this.#counts.writes += 1;
+    const place = this.#locator.locate(db, key);
+    if (readsNothing(update) && options?.context === undefined) {
+      this.#refuseUnlessAlone();
+      const written = this.#replica.overwrite(place, update);
+      if (written !== undefined) return written.answer(new Overwritten(written.row));
+    }
+    const limits = this.#options.limits();
+    const mutate = (change: Update): Later<UpdateResult> =>
+      this.#replica.mutate(
+        place,
+        (current) => {
+          this.#refuseUnlessAlone();
+          const decision = decideUpdate(current, change, limits, options?.context);
+          return this.#replica.ifFits(current, decision);
+        },
+        readsNothing(change) ? 'overwrite' : 'change',
+      );
+    if (update.kind !== 'delete') return mutate(ownUpdate(update));
+    const afterFailure = (error: unknown): Later<UpdateResult> => {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      // A delete has to cover what the corrupt record has seen, as a value in its place does.
+      outcomeOf(() => mutate(emptyValue), nothing, nothing);
+      return mutate(update);
+    };
+    try {
+      const removed = mutate(update);
+      return isLater(removed) ? removed.then(undefined, afterFailure) : removed;
+    } catch (error) {
+      return afterFailure(error);
+    }
+  }
+
+  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+    this.#counts.writes += 1;
+    const { siblingLimit } = this.#options.limits();
+    const asked = ownRequest(request);
+    const written = this.#replica.mutate(this.#locator.locate(db, key), (current) => {
+      this.#refuseUnlessAlone();
+      return decidePut(current, asked, siblingLimit);
+    });
+    return after(written, ({ vv }) => vv);
+  }
+
+  /** What waited for its record here while the ring grew would reach no other owner. */
+  #refuseUnlessAlone(): void {
+    if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
+  }
+
+  exclusive<T>(
+    _db: number,
+    _keys: readonly Buffer[],
+    body: (inside: Coordinator) => Later<T>,
+  ): Later<T> {
+    return body(this);
+  }
+
+  async scan(db: number, cursor: bigint, count: number): Promise<Page> {
+    await this.#options.readable();
+    const page = await this.#scanner.page(db, Number(cursor), count);
+    return { cursor: BigInt(page.next ?? 0), keys: page.keys };
+  }
+
+  randomKey(db: number): Later<Buffer | undefined> {
+    return after(this.#options.readable(), () => this.#scanner.randomKey(db));
+  }
+
+  counts(db: number): Later<DatabaseCounts> {
+    const { tally, readable } = this.#options;
+    return after(readable(), () => ({
+      keys: tally(tallyLive(db)),
+      expires: tally(tallyExpiring(db)),
+    }));
+  }
+
+  flush(dbs: readonly number[]): Later<void> {
+    return this.#replica.flush(dbs);
+  }
+
+  coordinatorOf(): KeysCoordinator {
+    return 'here';
+  }
+
+  holders(): number {
+    return 1;
+  }
+
+  holdersOfSlots(slots: readonly number[]): readonly number[] {
+    return slots.map(() => 1);
+  }
+
+  owners(): readonly string[] {
+    return [this.#options.nodeName()];
+  }
+
+  ownPlace(): number {
+    return 0;
+  }
+
+  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+    const place = this.#locator.locateIn(db, key, element);
+    return after(holdingOf(this.#replica, this.#options.mac, place), (holding) => ({
+      slot: place.slot,
+      partition: partitionOf(place.slot, this.#options.partitions),
+      layout: this.#options.layout(),
+      owners: [{ node: this.#options.nodeName(), state: 'up', ...holding }],
+      hints: [],
+    }));
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * What this node does for others: keeps their records, answers their reads, and coordinates what
+ * they forward. A handler that finds a flush stamp above the one it knows takes that over before it
+ * handles the message (rule: flush by stamp).
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { after } from '../../base/later.ts';
+import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
+import type { Gates } from './common/gates.ts';
+import type { Parts } from './common/parts.ts';
+import { peerKinds } from './common/peer-kinds.ts';
+import { ownKnowledge } from './explain.ts';
+import { ElementService } from './reads/element-service.ts';
+import { decodeRead } from './reads/read-messages.ts';
+import { ReadService } from './reads/read-service.ts';
+import { decodeFlush, encodeStamp } from './ring-flush.ts';
+import {
+  decodeDatabase,
+  decodeScan,
+  encodeCounts,
+  encodePage,
+  ownCounts,
+  ownPage,
+} from './ring-scan.ts';
+import { ownSlotHashes } from './slot-holders.ts';
+import { answerEach } from './writes/bundled-forwards.ts';
+import { ForwardService } from './writes/forward-service.ts';
+import { KeepService } from './writes/keep-service.ts';
+import type { WriteCoordinator } from './writes/write-coordinator.ts';
+
+/** What a peer asks for: an answer, that something be kept here, or that a write be coordinated. */
+export type Service = 'read' | 'keep' | 'coordinate';
+
+export interface PeerServicePorts {
+  /** Throws a RedisError if this node does not do that now, or not for that one. */
+  refuse(from: PeerId, service: Service): void;
+}
+
+export class PeerService {
+  readonly #parts: Parts;
+  readonly #forwards: ForwardService;
+  readonly #refuse: PeerServicePorts['refuse'];
+
+  /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
+  constructor(parts: Parts, here: WriteCoordinator, gates: Gates, ports: PeerServicePorts) {
+    this.#parts = parts;
+    this.#refuse = ports.refuse;
+    this.#forwards = new ForwardService(parts, here, gates);
+  }
+
+  /** Answers from now on. */
+  start(): void {
+    const { replica, scanner } = this.#parts;
+    const copies = new KeepService(this.#parts);
+    const reads = new ReadService(this.#parts);
+    const elements = new ElementService(this.#parts);
+    this.#handle(peerKinds.replicate, 'keep', (request) => copies.replicate(request));
+    this.#handle(peerKinds.replicateAll, 'keep', (request) => copies.replicateAll(request));
+    this.#handle(peerKinds.hint, 'keep', (request) => copies.hint(request));
+    this.#handle(peerKinds.read, 'read', ({ body }) => reads.read(body));
+    this.#handle(peerKinds.compare, 'read', ({ body }) => reads.compare(body));
+    this.#handle(peerKinds.forward, 'coordinate', (request) => this.#forwards.execute(request));
+    this.#handle(peerKinds.forwardAll, 'coordinate', (request) =>
+      answerEach(request.body, (body) => this.#forwards.execute(request, body)),
+    );
+    this.#handle(peerKinds.scan, 'read', ({ body }) =>
+      ownPage(this.#parts, decodeScan(body)).then(encodePage),
+    );
+    this.#handle(peerKinds.count, 'read', ({ body }) =>
+      encodeCounts(ownCounts(this.#parts, decodeDatabase(body))),
+    );
+    this.#handle(peerKinds.randomKey, 'read', ({ body }) =>
+      scanner
+        .randomKey(decodeDatabase(body))
+        .then((key) => (key === undefined ? Buffer.of(0) : Buffer.concat([Buffer.of(1), key]))),
+    );
+    this.#handle(peerKinds.elements, 'read', ({ from, body }) => elements.answer(from, body));
+    this.#handle(peerKinds.newestStamp, 'read', () => encodeStamp(this.#parts.newestStamp()));
+    this.#handle(peerKinds.flush, 'keep', ({ body }) => {
+      const { dbs, stamp } = decodeFlush(body);
+      return after(replica.flush(dbs, stamp), () => emptyBytes);
+    });
+    this.#handle(peerKinds.slotHashes, 'read', ({ body }) => ownSlotHashes(this.#parts, body));
+    this.#handle(peerKinds.explain, 'read', ({ body }) => {
+      const head = decodeRead(body);
+      return ownKnowledge(this.#parts, head.place).then((known) =>
+        Buffer.from(JSON.stringify(known)),
+      );
+    });
+  }
+
+  /** What strangers and removed nodes send changes nothing (I24). */
+  #handle(kind: number, service: Service, handler: Handler): void {
+    this.#parts.transport.handle(kind, (request) => {
+      this.#refuse(request.from, service);
+      return handler(request);
+    });
+  }
+}

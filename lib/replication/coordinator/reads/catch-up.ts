@@ -1,0 +1,47 @@
+/**
+ * What a node does before it decides on keys again (`succession.ts`): it reads its large
+ * collections, which takes seconds, and asks other owners what it has missed of them. Those decide
+ * on all keys until then.
+ */
+import { type Later, nothing } from '../../../base/later.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import type { Parts } from '../common/parts.ts';
+import type { ElementReads } from './element-reads.ts';
+
+type CatchUpParts = Pick<Parts, 'replica' | 'settings' | 'store' | 'system'>;
+
+/** With very many keys it takes longer to find the large ones; the others get their rest then. */
+const catchUpMsMax = 30_000;
+
+export class CatchUp {
+  readonly #parts: CatchUpParts;
+  readonly #elements: Pick<ElementReads, 'confirm'>;
+  readonly #endAtMs: number;
+  #hasFoundAll = false;
+  #isOver = false;
+
+  constructor(parts: CatchUpParts, elements: Pick<ElementReads, 'confirm'>) {
+    this.#parts = parts;
+    this.#elements = elements;
+    this.#endAtMs = parts.system.clock.monotonicMs() + catchUpMsMax;
+    const found = (): void => {
+      this.#hasFoundAll = true;
+    };
+    parts.store.verified.listen(found, found);
+    parts.replica.readAhead.onRead = (head) => this.#compare(head);
+  }
+
+  get isOver(): boolean {
+    const { replica, system } = this.#parts;
+    const { readAhead } = replica;
+    if (this.#isOver) return true;
+    const isThrough = this.#hasFoundAll && !readAhead.isReading;
+    this.#isOver = isThrough || system.clock.monotonicMs() >= this.#endAtMs;
+    if (this.#isOver) readAhead.onRead = nothing;
+    return this.#isOver;
+  }
+
+  #compare(head: Place): Later<unknown> {
+    return this.#elements.confirm(head, this.#parts.settings().quorum(head.db).r);
+  }
+}

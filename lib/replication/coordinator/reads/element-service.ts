@@ -1,0 +1,155 @@
+/** Answers another owner that has to know all elements of a key (element-reads.ts). */
+import { copied } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { isSame } from '../../../base/keyed-hash.ts';
+import type { Later } from '../../../base/later.ts';
+import type { PeerId } from '../../../cluster/transport/transport.ts';
+import type { Stamp } from '../../../model/causal/record.ts';
+import { encodeRecord } from '../../../model/causal/record-codec.ts';
+import { withoutFlushed } from '../../../model/causal/visible.ts';
+import { elementRange } from '../../../storage/engine/element-keys.ts';
+import { justAbove } from '../../../storage/engine/keys.ts';
+import type { Put } from '../../../storage/engine/storage.ts';
+import { covers } from '../../../storage/records/head-row.ts';
+import { type Place, placeOfStorageKey } from '../../../storage/records/place.ts';
+import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';
+import type { Parts } from '../common/parts.ts';
+import {
+  decodeElementsRequest,
+  type ElementsPage,
+  type ElementsRequest,
+  encodeElementsPage,
+  nothingNew,
+} from './element-messages.ts';
+
+const pageBytes = 512 * 1024;
+const pageRows = 500;
+/** So often rows are read for one page, however few of them are sent. */
+const readsMax = 100;
+
+type ServiceParts = Pick<Parts, 'replica' | 'store' | 'trees'>;
+
+export class ElementService {
+  readonly #parts: ServiceParts;
+
+  constructor(parts: ServiceParts) {
+    this.#parts = parts;
+  }
+
+  answer(from: PeerId, body: Buffer): Later<Buffer> {
+    const request = decodeElementsRequest(body);
+    const { known, head, behind, ready = 0 } = request;
+    const { replica } = this.#parts;
+    const isFirst = behind.length === 0;
+    if (isFirst) replica.readAhead.want(head, ready);
+    // What changes while a reading goes on is told the next time.
+    const since = isFirst ? replica.elements.news.since(head.id, from, known) : undefined;
+    if (since?.isSame === true) return encodeElementsPage(nothingNew);
+    return this.#pageFor(from, request, since?.elements).then(encodeElementsPage);
+  }
+
+  /** `changed`: the elements that are new to the member, if that is known. */
+  async #pageFor(
+    from: PeerId,
+    { known, head, behind, slotHash }: ElementsRequest,
+    changed: readonly string[] | undefined,
+  ): Promise<ElementsPage> {
+    const { replica, trees } = this.#parts;
+    const isFirst = behind.length === 0;
+    const number = isFirst ? replica.elements.news.begin(head.id, from) : known;
+    if (changed !== undefined) {
+      const elements = await this.#changed(head, changed);
+      if (elements !== undefined) return { number, hasMore: false, elements };
+    }
+    if (!replica.rows.mayHoldElements(head)) return { number, hasMore: false, elements: [] };
+    await replica.drafts.elementsCommitted(head);
+    if (slotHash !== undefined && trees.complete && isSame(trees.slot(head.slot), slotHash)) {
+      return { number, hasMore: false, elements: [] };
+    }
+    const few = isFirst ? this.#atHand(head) : undefined;
+    if (few !== undefined) return { number, hasMore: false, elements: few };
+    return { number, ...(await this.#read({ known, head, behind })) };
+  }
+
+  /** All elements of a key, if they are in memory and fit into one page. */
+  #atHand(head: Place): ElementsPage['elements'] | undefined {
+    const rows = this.#parts.replica.rows.glanceElements(head);
+    if (rows === undefined) return undefined;
+    if (rows.reduce((bytes, row) => bytes + bytesOf(row), 0) > pageBytes) return undefined;
+    return this.#withoutDead(head, rows).map(({ key, value }) =>
+      this.#asSent(head, { key, value: copied(value) }),
+    );
+  }
+
+  #asSent(head: Place, { key, value }: Put): ElementsPage['elements'][number] {
+    const record = recordUnder(this.#parts.replica.flushed.of(head.db), value);
+    return { element: key.subarray(head.storageKey.length), record };
+  }
+
+  /** The present state of these elements; undefined: they do not fit into one page. */
+  async #changed(
+    head: Place,
+    elements: readonly string[],
+  ): Promise<ElementsPage['elements'] | undefined> {
+    const { replica } = this.#parts;
+    const found: { element: Buffer; record: Buffer }[] = [];
+    let bytes = 0;
+    for (const name of elements) {
+      const element = Buffer.from(name, 'latin1');
+      const place = placeOfStorageKey(Buffer.concat([head.storageKey, element]));
+      const held = await replica.readRecord(place);
+      if (held.vv.length === 0) continue;
+      const record = encodeRecord(held);
+      bytes += element.length + record.length;
+      if (bytes > pageBytes) return undefined;
+      found.push({ element, record });
+    }
+    return found;
+  }
+
+  async #read({ head, behind }: ElementsRequest): Promise<Omit<ElementsPage, 'number'>> {
+    const { store } = this.#parts;
+    const range = elementRange(head.storageKey);
+    const from =
+      behind.length === 0 ? range.from : justAbove(Buffer.concat([head.storageKey, behind]));
+    const cursor = store.cursor({ ...range, from });
+    const elements: { element: Buffer; record: Buffer }[] = [];
+    let bytes = 0;
+    try {
+      for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
+        const rows = await cursor.next(pageRows);
+        if (rows.length === 0) return { hasMore: false, elements };
+        // An answer that leaves out a corrupt row would pass for whole: another owner is asked.
+        const areSound = rows.every(({ key, value }) => store.sound(key, value));
+        if (!areSound) throw new StoreError('corrupt');
+        for (const row of this.#withoutDead(head, rows)) {
+          elements.push(this.#asSent(head, row));
+          bytes += bytesOf(row);
+        }
+      }
+      return { hasMore: true, elements };
+    } finally {
+      await cursor.close();
+    }
+  }
+
+  /**
+   * Leaves out what the key covers, as if it were removed already. The last row stays: the next
+   * page is asked for behind it.
+   */
+  #withoutDead(head: Place, rows: readonly Put[]): readonly Put[] {
+    const row = this.#parts.replica.glance(head);
+    if (row === undefined || row.length === 0) return rows;
+    return rows.filter(({ value }, at) => at === rows.length - 1 || !covers(row, value));
+  }
+}
+
+function bytesOf({ key, value }: Put): number {
+  return key.length + value.length;
+}
+
+/** The record of a row in its stored form, without what a flush has hidden. */
+function recordUnder(flushStamp: Stamp, row: Buffer): Buffer {
+  if (flushStamp === 0) return recordIn(row);
+  return encodeRecord(withoutFlushed(readRecord(row), flushStamp));
+}

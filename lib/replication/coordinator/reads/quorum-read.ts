@@ -1,0 +1,362 @@
+/**
+ * Reads from R nodes (Dynamo 4.5). The record comes from this node if it is an owner, else from the
+ * nearest one; the others say whether they hold the same. If a member is slow, one more is asked
+ * after a short delay; if it fails, at once. Too few answers give `-CLUSTERDOWN`, never "not found"
+ * (rule: no guessing).
+ *
+ * If a read fails while the ring changes to the next layout, it starts once more with that layout.
+ *
+ * Owners that held less than the merged record are repaired after the answer (read repair).
+ * Fallbacks are not, because they only have a hint.
+ */
+import { emptyBytes } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { after, Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { isCorruptThere } from '../common/damage.ts';
+import { timeoutFor } from '../common/deadlines.ts';
+import type { Wait, Waiting } from '../common/delay-line.ts';
+import { type Answer, GetCore, overlappingR } from '../common/get-core.ts';
+import { readHead, writeHead } from '../common/heads.ts';
+import type { AskingParts, Parts } from '../common/parts.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+import { encodeReplicate } from '../common/replicate-messages.ts';
+import { tooFew } from '../common/unanswered.ts';
+import {
+  decodeReadAnswer,
+  encodeRead,
+  type ReadAnswer,
+  type ReadMode,
+  versionOf,
+  versionOfState,
+} from './read-messages.ts';
+import { writeBack } from './write-back.ts';
+
+export type ReadParts = AskingParts &
+  Pick<Parts, 'background' | 'counts' | 'deadline' | 'hedge' | 'hints' | 'mac' | 'replica'> &
+  Pick<Parts, 'undelivered'>;
+
+/** How many repairs may be under way; further ones are left to the next read. */
+const repairsMax = 256;
+
+export interface QuorumReadOptions {
+  /** Now, unless something else has been tried before. */
+  readonly startedAtMs?: number | undefined;
+  /** A member whose answer is waited for in any case, unless it fails or is down. */
+  readonly source?: number | undefined;
+}
+
+export class QuorumRead implements Waiting {
+  /** The merged record; fails with `-CLUSTERDOWN`. */
+  readonly outcome = new Deferred<Record>();
+  readonly #parts: ReadParts;
+  readonly #place: Place;
+  readonly #core: GetCore;
+  readonly #owners: readonly number[];
+  /** Members to ask after all owners were asked. */
+  readonly #fallbacks: readonly number[];
+  /** The version of the layout that is read from. */
+  readonly #version: number;
+  readonly #source: number | undefined;
+  /** Members asked so far. */
+  readonly #asked: number[] = [];
+  /** Members that have not answered. */
+  readonly #open: number[] = [];
+  readonly #startedAtMs: number;
+  /** Members whose record has been asked for because their version differs. */
+  readonly #fetched: number[] = [];
+  /** The size of the largest record that was announced. */
+  #recordBytes = 0;
+  /** Owners whose own record is damaged. */
+  readonly #corrupt: number[] = [];
+  #hasMended = false;
+  /** Enough have answered; what is left is to let the others know. */
+  #isReached = false;
+  #hedgeWait: Wait | undefined;
+  #deadlineWait: Wait | undefined;
+
+  constructor(parts: ReadParts, place: Place, r: number, options: QuorumReadOptions = {}) {
+    const { ring, settings } = parts;
+    this.#parts = parts;
+    this.#place = place;
+    this.#core = new GetCore(r, (record) => versionOf(record, parts.mac));
+    this.#startedAtMs = options.startedAtMs ?? parts.system.clock.monotonicMs();
+    const { source } = options;
+    this.#source = source !== undefined && ring.isDown(source) ? undefined : source;
+    this.#owners = ring.ownersOf(place.slot);
+    this.#version = ring.reading.version;
+    this.#fallbacks = settings().strict ? noMembers : ring.fallbacksOf(place.slot);
+  }
+
+  start(): Deferred<Record> {
+    const { ring, hedge, deadline } = this.#parts;
+    const { needed } = this.#core;
+    const ownersUp = ring.countUp(this.#owners);
+    const reachable = ownersUp < needed ? ownersUp + ring.countUp(this.#fallbacks) : ownersUp;
+    if (reachable < needed) {
+      this.#fail(reachable);
+      return this.outcome;
+    }
+    if (this.#owners.includes(ring.self)) this.#askNext();
+    else this.#askMore();
+    if (this.#lacksSource()) this.#askNext();
+    if (this.outcome.pending) {
+      this.#hedgeWait = hedge.add(this, this.#startedAtMs);
+      this.#deadlineWait = deadline.add(this, this.#startedAtMs);
+    }
+    return this.outcome;
+  }
+
+  waited(wait: Wait): void {
+    if (wait === this.#deadlineWait) this.#expire();
+    else this.#hedge();
+  }
+
+  /** Cancels all waits, so that they do not keep this read in memory. */
+  #stopWaiting(): void {
+    this.#hedgeWait?.cancel();
+    this.#deadlineWait?.cancel();
+  }
+
+  #close(member: number): void {
+    const at = this.#open.indexOf(member);
+    const last = this.#open.pop();
+    if (last !== undefined && at < this.#open.length) this.#open[at] = last;
+  }
+
+  /** Gets this node's answer first, so that the others need only compare. */
+  #own(self: number): void {
+    this.#open.push(self);
+    const done = (answer: Answer | undefined): void => {
+      this.#close(self);
+      if (answer !== undefined) this.#core.add(answer);
+      this.#judge();
+    };
+    const failed = (error: unknown): void => {
+      if (!(error instanceof StoreError)) throw error;
+      if (error.code === 'corrupt') this.#corrupt.push(self);
+      this.#close(self);
+      this.#judge();
+    };
+    outcomeOf(() => this.#ownAnswer(self), done, failed);
+  }
+
+  /** undefined if this node is no owner and has no hint. */
+  #ownAnswer(member: number): Later<Answer | undefined> {
+    const { replica, hints, ring, mac } = this.#parts;
+    if (this.#owners.includes(member)) {
+      return replica.look(this.#place, (held) => {
+        const version = versionOfState(held.state, mac);
+        return { member, version, record: held.copy() };
+      });
+    }
+    const targets = this.#owners.map((owner) => ring.idBytesOf(owner));
+    return after(hints.read(targets, this.#place), (record) =>
+      record === undefined ? undefined : { member, version: versionOf(record, mac), record },
+    );
+  }
+
+  /** Asks as many more members as are needed beside those that have not answered yet. */
+  #askMore(): void {
+    while (this.outcome.pending && this.#core.answered + this.#open.length < this.#core.needed) {
+      if (!this.#askNext()) return;
+    }
+  }
+
+  #lacksSource(): boolean {
+    return this.#source !== undefined && !this.#asked.includes(this.#source);
+  }
+
+  /** This node, the source, then the nearest. */
+  #askNext(): boolean {
+    const { ring } = this.#parts;
+    const member =
+      (this.#asked.length > 0 && this.#lacksSource() ? this.#source : undefined) ??
+      ring.nearest(this.#owners, this.#asked) ??
+      ring.nearest(this.#fallbacks, this.#asked);
+    if (member === undefined) return false;
+    this.#asked.push(member);
+    if (member === ring.self) {
+      this.#own(member);
+      return true;
+    }
+    const { version } = this.#core;
+    if (version !== undefined) this.#ask(member, 'compare', version);
+    else this.#ask(member, this.#open.length === 0 ? 'record' : 'version', emptyBytes);
+    return true;
+  }
+
+  #ask(member: number, mode: ReadMode, version: Buffer): void {
+    const { ring, transport } = this.#parts;
+    const head = { ...readHead(this.#parts, this.#place), layout: this.#version };
+    const timeoutMs = timeoutFor(this.#parts, this.#recordBytes);
+    this.#open.push(member);
+    transport
+      .call(ring.idOf(member), peerKinds.read, encodeRead(head, mode, version), timeoutMs)
+      .listen(
+        (body) => {
+          const answer = decodeReadAnswer(body);
+          this.#take(member, answer.kind === 'same' ? { kind: 'version', version } : answer);
+          this.#judge();
+        },
+        (error) => {
+          if (isCorruptThere(error) && this.#owners.includes(member)) this.#corrupt.push(member);
+          this.#close(member);
+          this.#core.drop(member);
+          this.#judge();
+        },
+      );
+  }
+
+  #take(member: number, answer: ReadAnswer): void {
+    this.#close(member);
+    if (answer.kind === 'record') this.#core.record(member, answer.record);
+    else if (answer.kind === 'version') this.#core.heldVersion(member, answer.version);
+    else if (answer.kind === 'large') {
+      this.#recordBytes = Math.max(this.#recordBytes, answer.recordBytes);
+      this.#core.heldVersion(member, answer.version);
+    }
+  }
+
+  #judge(): void {
+    if (!this.outcome.pending || this.#isReached) return;
+    if (this.#source !== undefined && this.#open.includes(this.#source)) return;
+    const state = this.#core.state();
+    if (state.kind === 'reached') {
+      const { background, system } = this.#parts;
+      background.observe(system.clock.monotonicMs() - this.#startedAtMs);
+      this.#stopWaiting();
+      this.#isReached = true;
+      const { record } = state;
+      const behind = state.stale.length === 0 ? noMembers : this.#core.behind(record);
+      const stale = state.stale.filter((member) => !behind.includes(member));
+      if (behind.length === 0) this.outcome.settle(record);
+      else {
+        const settle = (): void => this.outcome.settle(record);
+        const sinceMs = this.#startedAtMs;
+        writeBack(this.#parts, this.#place, record, behind, sinceMs).listen(settle, settle);
+      }
+      const damaged = this.#knowsAll() ? this.#corrupt : noMembers;
+      for (const member of [...stale, ...damaged]) this.#repair(member, record, nothing);
+      return;
+    }
+    if (state.kind === 'fetch') {
+      this.#fetch(state.members);
+      return;
+    }
+    this.#askMore();
+    if (this.#open.length > 0 || !this.outcome.pending) return;
+    if (!this.#mend()) this.#fail(this.#core.complete);
+  }
+
+  /** False: all of them have been asked for their records before. */
+  #fetch(members: readonly number[]): boolean {
+    const others = members.filter((member) => !this.#fetched.includes(member));
+    this.#fetched.push(...others);
+    for (const member of others) this.#ask(member, 'whole', emptyBytes);
+    return others.length > 0;
+  }
+
+  /**
+   * Repairs corrupt records and reads again, once. A sound record counts toward R, so it must hold
+   * every acknowledged write, or all that is left of them at any owner.
+   */
+  #mend(): boolean {
+    if (this.#corrupt.length === 0 || this.#hasMended) return false;
+    const core = this.#core;
+    const isAllLeft = this.#owners.every((one) => this.#corrupt.includes(one) || core.has(one));
+    if (isAllLeft && core.lacking.length > 0) return this.#fetch(core.lacking);
+    const record = core.whole();
+    if (record === undefined) return false;
+    // An owner that has never had the key cannot tell that there is none.
+    if (!this.#knowsAll() && !(isAllLeft && record.vv.length > 0)) return false;
+    this.#hasMended = true;
+    const members = this.#corrupt.splice(0);
+    this.#open.push(...members);
+    for (const member of members) {
+      this.#repair(member, record, () => {
+        this.#close(member);
+        if (member === this.#parts.ring.self) this.#own(member);
+        else this.#ask(member, 'record', emptyBytes);
+      });
+    }
+    return true;
+  }
+
+  #knowsAll(): boolean {
+    return this.#core.complete >= soundCopiesNeeded(this.#parts, this.#place.db);
+  }
+
+  /** Ends the read, or gives it more time if a large record was announced. */
+  #expire(): void {
+    const { system, settings } = this.#parts;
+    const moreMs = timeoutFor(this.#parts, this.#recordBytes) - settings().timeoutMs;
+    const fail = (): void => this.#fail(this.#core.complete);
+    if (moreMs === 0) fail();
+    else system.timers.after(moreMs, fail);
+  }
+
+  /**
+   * Asks one more member if one is slower than usual. In a busy ring all are slow, so the usual
+   * time is relative.
+   */
+  #hedge(): void {
+    if (!this.outcome.pending) return;
+    const waitedMs = this.#parts.system.clock.monotonicMs() - this.#startedAtMs;
+    const isOverdue = this.#open.some((member) => this.#parts.ring.isOverdue(member, waitedMs));
+    if (isOverdue && !this.#askNext()) return;
+    this.#hedgeWait = this.#parts.hedge.add(this);
+  }
+
+  #fail(reachable: number): void {
+    if (!this.outcome.pending) return;
+    this.#stopWaiting();
+    const { needed } = this.#core;
+    if (this.#parts.ring.reading.version !== this.#version) {
+      const again = { source: this.#source };
+      this.outcome.follow(() => new QuorumRead(this.#parts, this.#place, needed, again).start());
+      return;
+    }
+    this.#parts.counts.readFailures += 1;
+    this.outcome.fail(tooFew(needed, reachable));
+  }
+
+  /** Sends the merged record to a stale owner, as a write is sent, but without a new dot. */
+  #repair(member: number, record: Record, then: () => void): void {
+    const { ring, replica, transport, counts, settings, undelivered } = this.#parts;
+    const isOnItsWay = undelivered.of(this.#place) !== undefined;
+    const mayRepair = counts.repairsUnderWay < repairsMax && !isOnItsWay;
+    if (!this.#owners.includes(member) || !mayRepair) {
+      then();
+      return;
+    }
+    counts.readRepairs += 1;
+    counts.repairsUnderWay += 1;
+    const over = (): void => {
+      counts.repairsUnderWay -= 1;
+      then();
+    };
+    if (member === ring.self) {
+      outcomeOf(() => replica.absorbIfFits(this.#place, record), over, over);
+      return;
+    }
+    const body = encodeReplicate(writeHead(this.#parts, this.#place), 0, record);
+    transport
+      .call(ring.idOf(member), peerKinds.replicate, body, settings().timeoutMs)
+      .listen(over, over);
+  }
+}
+
+/**
+ * How many sound copies make up for a damaged one: they hold every acknowledged write, or there are
+ * no others.
+ */
+export function soundCopiesNeeded(
+  { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
+  db: number,
+): number {
+  return Math.min(overlappingR(ring.n, settings().quorum(db).w), ring.n - 1);
+}
+
+const noMembers: readonly number[] = [];

@@ -1,0 +1,113 @@
+/** Tells other nodes what this one holds of a key. */
+import { ByteWriter } from '../../../base/byte-writer.ts';
+import { sameBytes } from '../../../base/bytes.ts';
+import { after, type Later } from '../../../base/later.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import { recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
+import type { HeldRow } from '../../../storage/records/current.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { refuseStale } from '../common/heads.ts';
+import type { Parts } from '../common/parts.ts';
+import {
+  addOther,
+  type Comparison,
+  compared,
+  decodeComparisons,
+  decodeRead,
+  encodeReadAnswer,
+  type ReadAnswer,
+  type ReadRequest,
+  versionOfState,
+} from './read-messages.ts';
+
+type ReadParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring' | 'undelivered'>;
+
+/** Sending more takes longer than a request should. */
+const largeRecordBytes = 1024 * 1024;
+/** Records in an answer to `compare`; more would delay what is behind it. */
+const othersBytesMax = 64 * 1024;
+const othersRoomBytes = 1024;
+
+export class ReadService {
+  readonly #parts: ReadParts;
+
+  constructor(parts: ReadParts) {
+    this.#parts = parts;
+  }
+
+  read(body: Buffer): Later<Buffer> {
+    const request = decodeRead(body);
+    const unit = this.#parts.undelivered.of(request.place);
+    if (unit !== undefined) {
+      const kept = Buffer.from(body);
+      const read = (): Later<Buffer> => this.read(kept);
+      return unit.then(read, read);
+    }
+    const { replica, hints, ring, mac } = this.#parts;
+    const { place, layout } = request;
+    replica.hearFlush(place.db, request.flushStamp);
+    refuseStale(request, ring.oldest);
+    const look = (held: Copy): Buffer => encodeReadAnswer(answerTo(request, held, mac));
+    if (ring.owns(layout, place.slot)) return replica.look(place, look);
+    const targets = ring.ownersOf(place.slot).map((owner) => ring.idBytesOf(owner));
+    return after(hints.read(targets, place), (record) =>
+      record === undefined ? encodeReadAnswer({ kind: 'nothing' }) : look(copyOf(record)),
+    );
+  }
+
+  compare(body: Buffer): Buffer {
+    const comparisons = decodeComparisons(body);
+    this.#parts.replica.prefetchOf(comparisons);
+    const codes = Buffer.alloc(comparisons.length, compared.unknown);
+    let others: ByteWriter | undefined;
+    for (let at = 0; at < codes.length; at += 1) {
+      const { layout, place, version } = comparisons[at] as Comparison;
+      const held = this.#heldBy(layout, place);
+      if (held === undefined) continue;
+      if (sameBytes(versionOfState(held.state, this.#parts.mac), version)) {
+        codes[at] = compared.same;
+      } else if (held.bytes + (others?.length ?? 0) <= othersBytesMax) {
+        codes[at] = compared.other;
+        others ??= new ByteWriter(held.bytes + othersRoomBytes);
+        addOther(others, held.record);
+      }
+    }
+    return others === undefined ? codes : Buffer.concat([codes, others.done()]);
+  }
+
+  /** undefined: this node is no owner, or cannot say in this turn. */
+  #heldBy(layout: number, place: Place): HeldRow | undefined {
+    const { replica, ring, undelivered } = this.#parts;
+    const isOwner = layout >= ring.oldest && ring.owns(layout, place.slot);
+    const maySay = isOwner && undelivered.of(place) === undefined;
+    const row = maySay ? replica.glance(place) : undefined;
+    return row && replica.held(place, row);
+  }
+}
+
+/** What a node holds of a key, decoded as far as it is asked for. */
+interface Copy {
+  readonly record: Record;
+  /** See `stateOf`. */
+  readonly state: Buffer;
+  readonly bytes: number;
+}
+
+function copyOf(record: Record): Copy {
+  return { record, state: stateOf(record), bytes: recordBytes(record) };
+}
+
+function answerTo({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadAnswer {
+  const isLarge = held.bytes > largeRecordBytes;
+  if (mode === 'whole' || (mode === 'record' && !isLarge)) {
+    return { kind: 'record', record: held.record };
+  }
+  const its = versionOfState(held.state, hash);
+  if (mode === 'version') return { kind: 'version', version: its };
+  if (mode === 'compare' && sameBytes(its, version)) return { kind: 'same' };
+  return isLarge
+    ? { kind: 'large', version: its, recordBytes: held.bytes }
+    : { kind: 'record', record: held.record };
+}
+
+type Hash = Parts['mac'];

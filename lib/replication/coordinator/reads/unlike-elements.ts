@@ -1,0 +1,50 @@
+/** Compares a page of the elements that another owner holds with the rows of this one. */
+
+import { justAbove } from '../../../storage/engine/keys.ts';
+import type { Store } from '../../../storage/engine/store.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { recordIn } from '../../../storage/records/stored-record.ts';
+import type { ElementsPage } from './element-messages.ts';
+
+type Elements = ElementsPage['elements'];
+
+const rowsAtOnce = 1000;
+
+/**
+ * Those of these elements that this node does not hold in the same state on its disk. They are of
+ * one page, in the order of the storage: so one pass over a range is enough, and a million equal
+ * ones cost no search each.
+ */
+export async function unlikeElements(
+  store: Store,
+  head: Place,
+  elements: Elements,
+): Promise<Elements> {
+  const [first, last] = [elements[0], elements.at(-1)];
+  if (first === undefined || last === undefined) return [];
+  const keyOf = (element: Buffer): Buffer => Buffer.concat([head.storageKey, element]);
+  const cursor = store.cursor({ from: keyOf(first.element), to: justAbove(keyOf(last.element)) });
+  const unlike: Elements[number][] = [];
+  let at = 0;
+  try {
+    for (;;) {
+      const rows = await cursor.next(rowsAtOnce);
+      if (rows.length === 0) break;
+      for (const { key, value } of rows) {
+        const name = key.subarray(head.storageKey.length);
+        let order = -1;
+        for (; at < elements.length && order < 0; at += 1) {
+          const one = elements[at] as Elements[number];
+          order = one.element.compare(name);
+          if (order > 0) break;
+          const isSame =
+            order === 0 && store.sound(key, value) && recordIn(value).equals(one.record);
+          if (!isSame) unlike.push(one);
+        }
+      }
+    }
+  } finally {
+    await cursor.close();
+  }
+  return [...unlike, ...elements.slice(at)];
+}

@@ -1,0 +1,50 @@
+/**
+ * A read may meet a write that is still on its way: some of the owners it asked hold it, others do
+ * not. They get it before the reader does; otherwise the next read, from other owners, could be
+ * shown the older value again (Attiya, Bar-Noy and Dolev, 1995).
+ */
+import { Deferred, nothing, outcomeOf } from '../../../base/later.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { atDeadline, timeoutFor } from '../common/deadlines.ts';
+import { writeHead } from '../common/heads.ts';
+import type { AskingParts, Parts } from '../common/parts.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+import { encodeReplicate } from '../common/replicate-messages.ts';
+
+/**
+ * Settles once these owners hold the record or cannot be reached, and when the time of a read that
+ * began at `sinceMs` is over.
+ */
+export function writeBack(
+  parts: AskingParts & Pick<Parts, 'deadline' | 'replica' | 'undelivered'>,
+  place: Place,
+  record: Record,
+  members: readonly number[],
+  sinceMs: number,
+): Deferred<void> {
+  const { ring, transport, replica, undelivered } = parts;
+  const written = new Deferred<void>();
+  const deadline = atDeadline(parts, 0, () => written.settle(), sinceMs);
+  written.listen(() => deadline.cancel(), nothing);
+  let open = members.length;
+  const over = (): void => {
+    open -= 1;
+    if (open === 0) written.settle();
+  };
+  const send = (): void => {
+    for (const member of members) {
+      if (member === ring.self) {
+        outcomeOf(() => replica.absorbIfFits(place, record), over, over);
+        continue;
+      }
+      const body = encodeReplicate(writeHead(parts, place), 0, record);
+      const timeoutMs = timeoutFor(parts, body.length);
+      transport.call(ring.idOf(member), peerKinds.replicate, body, timeoutMs).listen(over, over);
+    }
+  };
+  const unit = undelivered.of(place);
+  if (unit === undefined) send();
+  else unit.listen(send, send);
+  return written;
+}

@@ -1,0 +1,343 @@
+/**
+ * Any node takes any request (Dynamo 4.4). It coordinates reads itself. All writes of a key meet at
+ * one node (`routes.ts`): if that is another one they are sent there, and go no further.
+ */
+import type { RedisError } from '../../base/errors.ts';
+import { hasCode, NotCoordinator } from '../../base/errors.ts';
+import { after, type Deferred, isLater, type Later } from '../../base/later.ts';
+import type { Ticket } from '../../cluster/leadership/hold-back.ts';
+import { timesAnew } from '../../cluster/leadership/succession.ts';
+import type { Cohort } from '../../cluster/leadership/under-way.ts';
+import type { Record, VersionVector } from '../../model/causal/record.ts';
+import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Element } from '../../storage/engine/element-keys.ts';
+import type { Place } from '../../storage/records/place.ts';
+import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
+import { ownRequest, ownUpdate } from './common/borrowed.ts';
+import type {
+  Coordinator,
+  DatabaseCounts,
+  Explanation,
+  Extent,
+  KeysCoordinator,
+  Page,
+  PlainReadOptions,
+  PutRequest,
+  ReadOptions,
+  UpdateResult,
+  WriteOptions,
+} from './common/coordinator.ts';
+import type { Parts, Quorum } from './common/parts.ts';
+import { allRoutes, isCoordinatedHere, ownerRoutes } from './common/routes.ts';
+import { readsNothing } from './common/update-core.ts';
+import { explain } from './explain.ts';
+import { holders } from './holders.ts';
+import type { OwnSlots } from './own-slots.ts';
+import { countSiblings, type DigestReads, shownOf } from './reads/digest-reads.ts';
+import { QuorumRead } from './reads/quorum-read.ts';
+import { flushRing } from './ring-flush.ts';
+import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
+import { holdersOfSlots } from './slot-holders.ts';
+import { BundledForwards } from './writes/bundled-forwards.ts';
+import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
+import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
+import type { Needs, WriteCoordinator } from './writes/write-coordinator.ts';
+
+export interface RingCoordinatorOptions {
+  /**
+   * What an EXEC does: it reads what the batch before it is still writing, and a plain SET whose
+   * coordinator fell silent is not sent to the next.
+   */
+  readonly isBatched: boolean;
+  /** The database of cluster clients is only its slots; left out: the whole ring's. */
+  readonly ownSlots?: OwnSlots | undefined;
+}
+
+interface Attempt {
+  /** See `HandedOver`. */
+  readonly mayBeginAnew: boolean;
+  /** When the request came, by the monotonic clock. */
+  readonly sinceMs: number;
+  /** See `ForwardPlan`. */
+  readonly cohort?: Cohort | undefined;
+}
+
+type StartWrite<T> = (attempt: Attempt) => Later<T>;
+
+/** A write of a client, until it is answered. */
+interface Write<T> {
+  readonly ticket: Ticket;
+  readonly place: Place;
+  readonly start: StartWrite<T>;
+  /** How often it may still begin anew. */
+  timesLeft: number;
+  /** It has come to the throttle before, where later writes may wait by now. */
+  hadRoom: boolean;
+}
+
+export class RingCoordinator implements Coordinator {
+  readonly #parts: Parts;
+  readonly #here: WriteCoordinator;
+  readonly #options: RingCoordinatorOptions;
+  readonly #reads: DigestReads;
+  readonly #forwards: BundledForwards;
+
+  constructor(
+    parts: Parts,
+    here: WriteCoordinator,
+    reads: DigestReads,
+    options: RingCoordinatorOptions,
+  ) {
+    this.#parts = parts;
+    this.#here = here;
+    this.#reads = reads;
+    this.#forwards = new BundledForwards(parts);
+    this.#options = options;
+  }
+
+  quorum(db: number): Quorum {
+    return this.#parts.settings().quorum(db);
+  }
+
+  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined> {
+    const { counts, locator, throttle } = this.#parts;
+    counts.reads += 1;
+    const place = locator.locate(db, key);
+    const r = options?.r ?? this.quorum(db).r;
+    if (!this.#options.isBatched) return throttle.run(place.slot, () => this.#reads.read(place, r));
+    return throttle.watch(
+      place.slot,
+      after(this.#recordOf(place, r), (record) => shownOf(this.#parts, record)),
+    );
+  }
+
+  readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined> {
+    return after(this.#readRecord(db, key, options), (record) => {
+      if (record !== undefined) countSiblings(this.#parts, record);
+      return record;
+    });
+  }
+
+  #readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined> {
+    const { counts, locator, ring, replica } = this.#parts;
+    counts.reads += 1;
+    const place = locator.locate(db, key);
+    if (options?.local === true) {
+      return ring.isOwner(place.slot) ? replica.readRecord(place) : undefined;
+    }
+    const r = options?.r ?? this.quorum(db).r;
+    return this.#run(place, () => this.#recordOf(place, r));
+  }
+
+  /** An EXEC holds its keys, so what it asks for must not wait behind what waits for them. */
+  #run<T>({ slot }: Place, start: () => Later<T>): Later<T> {
+    const { throttle } = this.#parts;
+    return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
+  }
+
+  #runWrite<T>(place: Place, start: StartWrite<T>): Later<T> {
+    const { holdBack, system } = this.#parts;
+    if (this.#options.isBatched) {
+      const sinceMs = system.clock.monotonicMs();
+      return this.#run(place, () => start({ sinceMs, mayBeginAnew: false }));
+    }
+    const ticket = holdBack.ticket([place.slot]);
+    return this.#try({ ticket, place, start, timesLeft: timesAnew, hadRoom: false });
+  }
+
+  /** Begins it once it overtakes nothing and there is room; again if it is refused. */
+  #try<T>(write: Write<T>): Later<T> {
+    const { holdBack, throttle, underWay } = this.#parts;
+    const { ticket, place, timesLeft } = write;
+    if (!holdBack.admits(ticket)) return this.#tryAfter(holdBack.turnOf(ticket), write);
+    const { hadRoom } = write;
+    write.hadRoom = true;
+    if (throttle.isFull) {
+      return this.#tryAfter(throttle.room(place.slot, hadRoom ? ticket.number : undefined), write);
+    }
+    const isHere = isCoordinatedHere(this.#parts, place);
+    const mayBeginAnew = timesLeft > 0 && !isHere;
+    const attempt = { sinceMs: ticket.sinceMs, mayBeginAnew, cohort: underWay.current };
+    const written = throttle.runNow(place.slot, () => write.start(attempt));
+    if (!isHere) holdBack.watch(ticket, written);
+    if (timesLeft === 0 || !isLater(written)) return written;
+    return written.then(undefined, (error: unknown) => {
+      if (!hasNotBegun(error)) throw error;
+      write.timesLeft -= 1;
+      return this.#tryAfter(holdBack.turnOf(ticket), write).then(undefined, (failure) => {
+        throw moreUncertain(error, failure);
+      });
+    });
+  }
+
+  /**
+   * What came before this node stood still is not begun after it: its client may have sent it to
+   * another node, and later writes may have come.
+   */
+  #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
+    return wait.then(() => {
+      if (this.#parts.succession.stoodStillSince(write.ticket.sinceMs)) throw new NotCoordinator();
+      return this.#try(write);
+    });
+  }
+
+  #recordOf(place: Place, r: number): Later<Record> {
+    return this.#options.isBatched
+      ? new QuorumRead(this.#parts, place, r).start()
+      : this.#reads.readRecord(place, r);
+  }
+
+  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
+    const { throttle, locator, succession } = this.#parts;
+    const place = locator.locate(db, key);
+    const isHeldUp = throttle.isFull || succession.isChanging;
+    const mustWait = isHeldUp && !this.#options.isBatched;
+    const written = mustWait ? undefined : this.#overwrite(place, update, options);
+    if (written !== undefined) return throttle.watch(place.slot, written);
+    const change = ownUpdate(update);
+    return this.#runWrite(place, (attempt) => this.#update(place, change, options, attempt));
+  }
+
+  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+    const place = this.#parts.locator.locate(db, key);
+    const asked = ownRequest(request);
+    return this.#runWrite(place, (attempt) => this.#put(place, asked, attempt));
+  }
+
+  /** `gated-coordinator.ts` holds the keys meanwhile. */
+  exclusive<T>(
+    _db: number,
+    _keys: readonly Buffer[],
+    body: (inside: Coordinator) => Later<T>,
+  ): Later<T> {
+    return body(this);
+  }
+
+  scan(db: number, cursor: bigint, count: number, extent?: Extent): Later<Page> {
+    const from = Number(cursor);
+    const slots = this.#ownSlots(db, extent);
+    if (slots !== undefined) return slots.scan(this.#parts, from, count);
+    return scanRing(this.#parts, { db, from, count });
+  }
+
+  randomKey(db: number): Later<Buffer | undefined> {
+    return this.#ownSlots(db)?.randomKey(this.#parts) ?? randomKeyOfRing(this.#parts, db);
+  }
+
+  counts(db: number, extent?: Extent): Later<DatabaseCounts> {
+    return this.#ownSlots(db, extent)?.count(this.#parts) ?? countRing(this.#parts, db);
+  }
+
+  /** Functions lie in a database of their own, which every node needs whole. */
+  #ownSlots(db: number, extent: Extent = 'own slots'): OwnSlots | undefined {
+    const isShown = db === clusterDatabase && extent === 'own slots';
+    return isShown ? this.#options.ownSlots : undefined;
+  }
+
+  flush(dbs: readonly number[]): Later<void> {
+    return flushRing(this.#parts, dbs);
+  }
+
+  coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator {
+    const { ring, locator } = this.#parts;
+    const firsts = new Set(
+      keys.map((key) => ownerRoutes(this.#parts, locator.locate(db, key))[0] ?? ring.self),
+    );
+    const [first] = firsts;
+    if (firsts.size > 1) return 'several';
+    return first === undefined || first === ring.self ? 'here' : { peer: ring.idOf(first) };
+  }
+
+  holders(db: number, key: Buffer, w: number): Later<number> {
+    return holders(this.#parts, this.#parts.locator.locate(db, key), w);
+  }
+
+  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+    return holdersOfSlots(this.#parts, slots, w);
+  }
+
+  owners(db: number, key: Buffer): readonly string[] {
+    const { ring, locator } = this.#parts;
+    return ring.ownersOf(locator.locate(db, key).slot).map((member) => ring.nameOf(member));
+  }
+
+  ownPlace(db: number, key: Buffer): number {
+    const { ring, locator } = this.#parts;
+    const owners = ring.coordinatorsOf(locator.locate(db, key).slot);
+    const place = owners.indexOf(ring.self);
+    return place < 0 ? owners.length : place;
+  }
+
+  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+    return explain(this.#parts, this.#parts.locator.locateIn(db, key, element));
+  }
+
+  /** The usual SET, which is done with what it borrows at once; undefined: this is another one. */
+  #overwrite(
+    place: Place,
+    update: Update,
+    options: WriteOptions | undefined,
+  ): Later<UpdateResult> | undefined {
+    if (options?.context !== undefined || !readsNothing(update)) return undefined;
+    if (!isCoordinatedHere(this.#parts, place)) return undefined;
+    const { w } = this.#needs(place.db, options?.w);
+    const written = this.#here.overwrite(place, update, w);
+    if (written !== undefined) this.#parts.counts.writes += 1;
+    return written;
+  }
+
+  #update(
+    place: Place,
+    update: Update,
+    options: WriteOptions | undefined,
+    attempt: Attempt,
+  ): Later<UpdateResult> {
+    const needs = this.#needs(place.db, options?.w);
+    const context = options?.context;
+    const plain = context === undefined && readsNothing(update);
+    const routes = plain || context !== undefined ? allRoutes : ownerRoutes;
+    const { sinceMs, mayBeginAnew, cohort } = attempt;
+    return this.#write(place, {
+      routes: () => routes(this.#parts, place),
+      needs,
+      repeatable: plain && !this.#options.isBatched,
+      sinceMs,
+      mayBeginAnew,
+      cohort,
+      what: { op: 'update', update, context },
+      decode: decodeUpdateResult,
+      here: () => this.#here.update(place, update, { r: needs.r, w: needs.w, sinceMs }, context),
+    });
+  }
+
+  #put(place: Place, request: PutRequest, attempt: Attempt): Later<VersionVector> {
+    const needs = this.#needs(place.db, request.w);
+    return this.#write(place, {
+      routes: () => allRoutes(this.#parts, place),
+      needs,
+      repeatable: false,
+      ...attempt,
+      what: { op: 'put', request },
+      decode: decodeVersionVector,
+      here: () => this.#here.put(place, request, { ...needs, sinceMs: attempt.sinceMs }),
+    });
+  }
+
+  #needs(db: number, w: number | undefined): Needs {
+    const usual = this.quorum(db);
+    return { r: usual.r, w: w ?? usual.wanted };
+  }
+
+  #write<T>(place: Place, plan: ForwardPlan<T>): Later<T> {
+    const { counts, ring } = this.#parts;
+    counts.writes += 1;
+    const first = ring.coordinatorOf(place.slot) ?? plan.routes()[0];
+    if (first === ring.self) return plan.here();
+    return forward(this.#parts, this.#forwards, place, plan);
+  }
+}
+
+/** The node that was to decide the write coordinates no more, and has not begun it. */
+function hasNotBegun(error: unknown): error is RedisError {
+  return error instanceof HandedOver || hasCode(error, 'not-coordinator');
+}

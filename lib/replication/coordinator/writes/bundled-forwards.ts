@@ -1,0 +1,108 @@
+/**
+ * Plain SETs on their way to the nodes that coordinate them. All that a node forwards to a member
+ * in one turn share a message, as the copies of writes do (bundled-writes.ts). The receiver handles
+ * each as if it had come alone, and answers when it has answers to all.
+ *
+ *   request = for each: varint length | what `forward` takes
+ *   answer  = for each: u8 outcome; then for each: varint length | result, or text of the refusal
+ */
+import { ByteReader } from '../../../base/byte-reader.ts';
+import { ByteWriter } from '../../../base/byte-writer.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { PeerError, refusalText } from '../../../cluster/transport/transport.ts';
+import { type Asked, type Bundled, type BundleParts, Bundles } from '../common/bundles.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+
+/** The longest request sent this way. Longer ones would delay the others in their message. */
+export const forwardBytesMax = 8 * 1024;
+
+const outcomes = { done: 0, refused: 1 } as const;
+
+export class BundledForwards {
+  readonly #requests: Bundles;
+
+  constructor(parts: BundleParts) {
+    this.#requests = new Bundles(parts, peerKinds.forwardAll);
+  }
+
+  /** As `transport.call` with this body. */
+  ask(member: number, body: Buffer): Deferred<Buffer> {
+    const forwarded = new BundledForward(body);
+    this.#requests.add(member, forwarded);
+    return forwarded.answer;
+  }
+}
+
+class BundledForward implements Bundled {
+  readonly answer = new Deferred<Buffer>();
+  readonly #body: Buffer;
+
+  constructor(body: Buffer) {
+    this.#body = body;
+  }
+
+  writeTo(body: ByteWriter): void {
+    body.text(this.#body);
+  }
+
+  answered(_asked: Asked, outcome: number, more: ByteReader): void {
+    const bytes = more.bytes(more.varint());
+    if (outcome === outcomes.done) this.answer.settle(bytes);
+    else this.answer.fail(new PeerError('refused', bytes.toString()));
+  }
+
+  /** Another coordinator would decide beside the one that was asked. */
+  late(): void {}
+
+  failed(_asked: Asked, error: unknown): void {
+    this.answer.fail(error);
+  }
+}
+
+/** Answers a bundle; `execute` is given each request in its turn, as a view of `body`. */
+export function answerEach(
+  body: Buffer,
+  execute: (request: Buffer) => Later<Buffer>,
+): Later<Buffer> {
+  const reader = new ByteReader('forwarded writes', body);
+  const answer = new Deferred<Buffer>();
+  const codes: number[] = [];
+  const results: Buffer[] = [];
+  let open = 1;
+  const end = (): void => {
+    open -= 1;
+    if (open === 0) answer.settle(encodeAnswers(codes, results));
+  };
+  while (!reader.isAtEnd) {
+    const at = codes.length;
+    const request = reader.bytes(reader.varint());
+    codes.push(outcomes.done);
+    results.push(emptyBytes);
+    open += 1;
+    outcomeOf(
+      () => execute(request),
+      (result) => {
+        results[at] = result;
+        end();
+      },
+      (error) => {
+        const text = refusalText(error);
+        if (text === undefined) answer.fail(error);
+        codes[at] = outcomes.refused;
+        results[at] = Buffer.from(text ?? '');
+        end();
+      },
+    );
+  }
+  end();
+  return answer;
+}
+
+function encodeAnswers(codes: readonly number[], results: readonly Buffer[]): Buffer {
+  const bytes = results.reduce((sum, { length }) => sum + length, 0);
+  const writer = new ByteWriter(codes.length * 4 + bytes);
+  for (const code of codes) writer.byte(code);
+  for (const result of results) writer.text(result);
+  return writer.done();
+}

@@ -1,0 +1,168 @@
+/**
+ * The fast path of a write to its owners (Dynamo 4.5), for the usual case that all of them accept
+ * it. All writes to a member in one turn share a message, and the answer confirms each of them.
+ *
+ * In all other cases a `Replication` takes over, and learns which owners have the write already: if
+ * an owner is slow, refuses the write or holds a winner that the write has not seen, or if the
+ * layout changes.
+ */
+import type { ByteWriter } from '../../../base/byte-writer.ts';
+import type { RedisError } from '../../../base/errors.ts';
+import { Deferred } from '../../../base/later.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import { decodeRecord } from '../../../model/causal/record-codec.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
+import { writeHead } from '../common/heads.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+import { addReplicate, replicated, replicateFlags } from '../common/replicate-messages.ts';
+import { uncertain } from '../common/unanswered.ts';
+import {
+  type Delivery,
+  Replication,
+  type ReplicationNeeds,
+  type ReplicationParts,
+} from './replication.ts';
+
+/** The longest record sent this way. Longer ones would delay the others in their message. */
+export const recordBytesMax = 8 * 1024;
+
+export class BundledWrites {
+  readonly #parts: ReplicationParts;
+  readonly #requests: Bundles;
+
+  constructor(parts: ReplicationParts) {
+    this.#parts = parts;
+    this.#requests = new Bundles(parts, peerKinds.replicateAll);
+  }
+
+  /**
+   * Sends the write; undefined if it needs a `Replication`. `record` is in its stored form; the
+   * caller must not change it.
+   */
+  start(place: Place, record: Buffer, needs: ReplicationNeeds): Delivery | undefined {
+    const { ring } = this.#parts;
+    const [owners = [], another] = ring.ownerSets(place.slot);
+    const isOwner = needs.ownShare === ring.self && owners.includes(ring.self);
+    if (another !== undefined || !isOwner) return undefined;
+    if (record.length > recordBytesMax) return undefined;
+    for (const owner of owners) if (ring.verdict(owner) !== 'up') return undefined;
+    const write = new BundledWrite(this.#parts, place, record, owners, needs);
+    for (const owner of owners) if (owner !== ring.self) this.#requests.add(owner, write);
+    return write;
+  }
+}
+
+/** A write that is under way. */
+class BundledWrite implements Delivery, Bundled {
+  readonly outcome = new Deferred<readonly Record[]>();
+  readonly #parts: ReplicationParts;
+  readonly #place: Place;
+  readonly #record: Buffer;
+  readonly #needs: ReplicationNeeds;
+  readonly #owners: readonly number[];
+  readonly #layout: number;
+  /** One bit for each owner that has the write. */
+  #holders = 0;
+  #held = 0;
+  #replication: Replication | undefined;
+
+  constructor(
+    parts: ReplicationParts,
+    place: Place,
+    record: Buffer,
+    owners: readonly number[],
+    needs: ReplicationNeeds,
+  ) {
+    this.#parts = parts;
+    this.#place = place;
+    this.#record = record;
+    this.#owners = owners;
+    this.#needs = needs;
+    this.#layout = parts.ring.version;
+  }
+
+  get record(): Record {
+    return decodeRecord(this.#record);
+  }
+
+  get uncertainty(): RedisError {
+    return this.#replication?.uncertainty ?? uncertain(this.#held, this.#needed());
+  }
+
+  #needed(): number {
+    return Math.min(this.#needs.w, this.#owners.length);
+  }
+
+  writeTo(body: ByteWriter): void {
+    const flags = this.#needs.examine ? replicateFlags.examine : 0;
+    addReplicate(body, writeHead(this.#parts, this.#place), flags, this.#record);
+  }
+
+  settle(): void {
+    if (this.#replication === undefined) this.#heldBy(this.#needs.ownShare);
+    else this.#replication.settle();
+  }
+
+  fail(): void {
+    this.#leave(this.#parts.system.clock.monotonicMs()).fail();
+  }
+
+  answered({ member, atMs }: Asked, code: number): void {
+    const isKept = code === replicated.kept || code === replicated.unseen;
+    // Once the client has its reply, further answers do not matter.
+    if (isKept && !this.outcome.pending) this.#holders |= this.#bitOf(member);
+    else if (code === replicated.kept) this.#heldBy(member);
+    else this.#leave(atMs);
+  }
+
+  late({ atMs }: Asked): void {
+    if (this.outcome.pending) this.#leave(atMs);
+  }
+
+  failed({ atMs }: Asked): void {
+    this.#leave(atMs);
+  }
+
+  expire(): void {
+    if (this.#replication !== undefined) this.#replication.expire();
+    else if (this.outcome.pending) {
+      this.#parts.counts.writesUncertain += 1;
+      this.outcome.fail(this.uncertainty);
+    }
+  }
+
+  #heldBy(owner: number): void {
+    if (this.#replication !== undefined) return;
+    this.#holders |= this.#bitOf(owner);
+    this.#held += 1;
+    if (this.#held < this.#needed() || !this.outcome.pending) return;
+    const { ring, system } = this.#parts;
+    if (ring.version === this.#layout) this.outcome.settle(nothingUnseen);
+    else this.#leave(system.clock.monotonicMs());
+  }
+
+  /**
+   * Hands over to a `Replication`, also if the client has its reply, because a fallback must keep
+   * the share of an owner that failed.
+   */
+  #leave(startedAtMs: number): Replication {
+    if (this.#replication !== undefined) return this.#replication;
+    const { ownShare } = this.#needs;
+    const holders = this.#owners.filter((owner) => (this.#holders & this.#bitOf(owner)) !== 0);
+    const sofar = { holders, startedAtMs };
+    const replication = new Replication(this.#parts, this.#place, this.record, this.#needs, sofar);
+    this.#replication = replication;
+    if (!this.outcome.pending) replication.outcome.settle(nothingUnseen);
+    replication.start();
+    if (holders.includes(ownShare)) replication.settle();
+    this.outcome.follow(() => replication.outcome);
+    return replication;
+  }
+
+  #bitOf(owner: number): number {
+    return 1 << this.#owners.indexOf(owner);
+  }
+}
+
+const nothingUnseen: readonly Record[] = [];

@@ -1,0 +1,127 @@
+/**
+ * A write on its way to the node that coordinates it.
+ *
+ *   forward   head | u8 op | varint timeoutMs | varint w | varint r | op's own part -> its result
+ */
+import { ByteReader } from '../../../base/byte-reader.ts';
+import { ByteWriter } from '../../../base/byte-writer.ts';
+import { addVersionVector, readVersionVector } from '../../../model/causal/message-codec.ts';
+import type { VersionVector } from '../../../model/causal/record.ts';
+import { dotBytes } from '../../../model/causal/record-codec.ts';
+import type { Update, Visible } from '../../../model/strings/update.ts';
+import { decodeUpdate, updateBytes, writeUpdate } from '../../../model/strings/update-codec.ts';
+import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
+import { decodeHead, type Head, headBytesMax, messageWith } from '../common/heads.ts';
+
+export type Forwarded =
+  | {
+      readonly op: 'update';
+      readonly update: Update;
+      readonly context: VersionVector | undefined;
+    }
+  | { readonly op: 'put'; readonly request: PutRequest };
+
+export interface ForwardOptions {
+  readonly timeoutMs: number;
+  readonly w: number;
+  readonly r: number;
+}
+
+const ops = { update: 0, updateWithContext: 1, put: 2, remove: 3 } as const;
+
+/** The same message by another layout. */
+export function restamped(body: Buffer, layout: number): Buffer {
+  const reader = new ByteReader('a message about a key', body);
+  reader.varint();
+  const rest = reader.rest();
+  return new ByteWriter(headBytesMax + rest.length).varint(layout).bytes(rest).done();
+}
+
+export function encodeForward(head: Head, options: ForwardOptions, what: Forwarded): Buffer {
+  const { timeoutMs, w, r } = options;
+  const bytes = what.op === 'update' ? updateBytes(what.update) : what.request.value?.length;
+  const writer = messageWith(head, 128 + (bytes ?? 0));
+  writer.byte(opOf(what)).varint(Math.ceil(timeoutMs)).varint(w).varint(r);
+  if (what.op === 'update') {
+    if (what.context !== undefined) addVersionVector(writer, what.context);
+    writer.fill(updateBytes(what.update), (target, at) => writeUpdate(target, at, what.update));
+    return writer.done();
+  }
+  const { context, value, expireAtMs } = what.request;
+  addVersionVector(writer, context);
+  if (value !== undefined) writer.stamp(expireAtMs).bytes(value);
+  return writer.done();
+}
+
+function opOf(what: Forwarded): number {
+  if (what.op === 'put') return what.request.value === undefined ? ops.remove : ops.put;
+  return what.context === undefined ? ops.update : ops.updateWithContext;
+}
+
+/** Values are views of `body`. */
+export function decodeForward(
+  body: Buffer,
+): Head & { readonly options: ForwardOptions; readonly what: Forwarded } {
+  const reader = new ByteReader('a forwarded write', body);
+  const { layout, flushStamp, place } = decodeHead(reader);
+  const op = reader.byte();
+  const options = { timeoutMs: reader.varint(), w: reader.varint(), r: reader.varint() };
+  return { layout, flushStamp, place, options, what: readForwarded(reader, op, options.w) };
+}
+
+function readForwarded(reader: ByteReader, op: number, w: number): Forwarded {
+  switch (op) {
+    case ops.update:
+    case ops.updateWithContext: {
+      const context = op === ops.update ? undefined : readVersionVector(reader);
+      return { op: 'update', update: decodeUpdate(reader.rest()), context };
+    }
+    case ops.put: {
+      const context = readVersionVector(reader);
+      const expireAtMs = reader.instant();
+      return { op: 'put', request: { context, expireAtMs, value: reader.rest(), w } };
+    }
+    case ops.remove: {
+      const context = readVersionVector(reader);
+      return { op: 'put', request: { context, expireAtMs: 0, value: undefined, w } };
+    }
+    default:
+      throw reader.error(`has the unknown operation ${op}`);
+  }
+}
+
+/** `after` is left out: undefined for a plain SET, whose sender knows what it wrote. */
+export function encodeUpdateResult(result: UpdateResult): Buffer {
+  const { applied, before, after, vv } = result;
+  const flags = (applied ? 1 : 0) | (before === undefined ? 0 : 2) | (after === undefined ? 0 : 4);
+  const valueBytes = (before?.bytes.length ?? 0) + (after?.bytes.length ?? 0);
+  const writer = new ByteWriter(64 + valueBytes + vv.length * dotBytes).byte(flags);
+  addVersionVector(writer, vv);
+  for (const shown of [before, after]) {
+    if (shown !== undefined) writer.stamp(shown.expireAtMs).text(shown.bytes);
+  }
+  return writer.done();
+}
+
+/** What it holds is the caller's. */
+export function decodeUpdateResult(body: Buffer): UpdateResult {
+  const reader = new ByteReader('the result of an update', body);
+  const flags = reader.byte();
+  const vv = readVersionVector(reader);
+  const before = (flags & 2) === 0 ? undefined : readVisible(reader);
+  const after = (flags & 4) === 0 ? undefined : readVisible(reader);
+  return { applied: (flags & 1) !== 0, before, after, vv };
+}
+
+function readVisible(reader: ByteReader): Visible {
+  const expireAtMs = reader.instant();
+  return { expireAtMs, bytes: reader.copy(reader.varint()) };
+}
+
+export function encodeVersionVector(vv: VersionVector): Buffer {
+  return addVersionVector(new ByteWriter(4 + vv.length * dotBytes), vv).done();
+}
+
+export function decodeVersionVector(body: Buffer): VersionVector {
+  return readVersionVector(new ByteReader('a version vector', body));
+}

@@ -1,0 +1,100 @@
+/** Coordinates the writes that other nodes forward (`forward.ts`). */
+import { NotCoordinator, RedisError } from '../../../base/errors.ts';
+import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import type { Request } from '../../../cluster/transport/transport.ts';
+import { ownRequest, ownUpdate } from '../common/borrowed.ts';
+import type { UpdateResult } from '../common/coordinator.ts';
+import { tooLate, whileAwaited } from '../common/deadlines.ts';
+import type { Gates } from '../common/gates.ts';
+import { refuseStale } from '../common/heads.ts';
+import type { Parts } from '../common/parts.ts';
+import { refuseElsewhere } from '../common/routes.ts';
+import { readsNothing } from '../common/update-core.ts';
+import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forward-messages.ts';
+import type { WriteCoordinator } from './write-coordinator.ts';
+
+type ForwardParts = Pick<
+  Parts,
+  'catchUp' | 'replica' | 'ring' | 'succession' | 'system' | 'underWay'
+>;
+type ForwardRequest = ReturnType<typeof decodeForward>;
+
+/** How much longer than its deadline a request may have been on its way: a ping's period. */
+const tokenAgeMs = 300;
+
+export class ForwardService {
+  readonly #parts: ForwardParts;
+  readonly #here: WriteCoordinator;
+  readonly #gates: Gates;
+
+  /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
+  constructor(parts: ForwardParts, here: WriteCoordinator, gates: Gates) {
+    this.#parts = parts;
+    this.#here = here;
+    this.#gates = gates;
+  }
+
+  /**
+   * Executed here or refused, never passed on; too late is refused, for its sender gave up. `body`:
+   * one of several writes in the message.
+   */
+  execute(message: Request, body: Buffer = message.body): Later<Buffer> {
+    const { from, ageMs } = message;
+    const request = decodeForward(body);
+    const { options } = request;
+    if (ageMs > options.timeoutMs + tokenAgeMs) throw new RedisError(tooLate);
+    const { ring, catchUp, replica, succession } = this.#parts;
+    refuseElsewhere(this.#parts, message);
+    refuseStale(request, ring.oldest);
+    replica.hearFlush(request.place.db, request.flushStamp);
+    const isAhead = request.layout > ring.oldest;
+    if (this.#gates.areOpen && succession.isServing && !isAhead) return this.#coordinate(request);
+    const execute = this.#inTurn(decodeForward(Buffer.from(body)));
+    if (!isAhead) return execute();
+    const caughtUp = new Deferred<void>();
+    const refusal = new RedisError('CLUSTERDOWN the layout of the request could not be learned');
+    outcomeOf(
+      () => catchUp(ring.numberOf(from) ?? ring.self),
+      () => caughtUp.settle(),
+      () => caughtUp.fail(refusal),
+    );
+    return caughtUp.then(execute);
+  }
+
+  /**
+   * Executes what has come now once no EXEC holds the key, and this node acts. What it has kept
+   * while it stood still or handed over may have been begun anew at another node.
+   */
+  #inTurn(request: ForwardRequest): () => Later<Buffer> {
+    const { place, options } = request;
+    const { system, succession } = this.#parts;
+    const cameAtMs = system.clock.monotonicMs();
+    const execute = whileAwaited(system, options.timeoutMs, () => {
+      if (succession.hasCeasedSince(cameAtMs)) throw new NotCoordinator();
+      return this.#coordinate(request);
+    });
+    return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));
+  }
+
+  #coordinate(request: ForwardRequest): Later<Buffer> {
+    refuseStale(request, this.#parts.ring.oldest);
+    return this.#parts.underWay.watch(this.#decide(request));
+  }
+
+  #decide({ place, options, what }: ForwardRequest): Later<Buffer> {
+    if (what.op === 'put') {
+      const request = ownRequest(what.request);
+      return after(this.#here.put(place, request, options), encodeVersionVector);
+    }
+    const { update, context } = what;
+    const plain = context === undefined && readsNothing(update);
+    const written =
+      (plain ? this.#here.overwrite(place, update, options.w) : undefined) ??
+      this.#here.update(place, ownUpdate(update), options, context);
+    return after(written, plain ? encodePlainResult : encodeUpdateResult);
+  }
+}
+
+function encodePlainResult({ applied, before, vv }: UpdateResult): Buffer {
+  return encodeUpdateResult({ applied, before, after: undefined, vv });
+}

@@ -1,0 +1,282 @@
+/**
+ * A write handed to the node that coordinates it (rule: honest answers). Refused or never sent, it
+ * goes to the next candidate. Once sent and unanswered its outcome is unknown: only a plain SET is
+ * repeated then, everything else is `-UNCERTAIN`; both as soon as the coordinator is down. Until
+ * then it is waited for: another one would decide beside it.
+ *
+ * The receiver executes or refuses it, and never passes it on.
+ */
+import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
+import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { pushed } from '../../../base/lists.ts';
+import type { Cohort } from '../../../cluster/leadership/under-way.ts';
+import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { atDeadline, timeoutFor } from '../common/deadlines.ts';
+import { isStale, routeHead } from '../common/heads.ts';
+import type { AskingParts, Parts } from '../common/parts.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+import { tooFew } from '../common/unanswered.ts';
+import { type BundledForwards, forwardBytesMax } from './bundled-forwards.ts';
+import { encodeForward, type Forwarded, restamped } from './forward-messages.ts';
+import type { Needs } from './write-coordinator.ts';
+
+type ForwardParts = AskingParts &
+  Pick<Parts, 'catchUp' | 'counts' | 'hedge' | 'replica' | 'succession' | 'terms'>;
+
+export interface ForwardPlan<T> {
+  /** Candidates by the layouts that are active now, the best first. */
+  readonly routes: () => readonly number[];
+  readonly needs: Needs;
+  readonly repeatable: boolean;
+  /** Whether it may fail with `HandedOver`. */
+  readonly mayBeginAnew: boolean;
+  /** When the request came: its time began then. By the monotonic clock. */
+  readonly sinceMs: number;
+  /** The one that counts this write as under way, and is told where it waits. */
+  readonly cohort?: Cohort | undefined;
+  readonly what: Forwarded;
+  readonly decode: (body: Buffer) => T;
+  /** Executes it at this node. */
+  readonly here: () => Later<T>;
+}
+
+/**
+ * The coordinator has handed over before it began the write, or goes by a newer layout, so the
+ * write is to begin anew (`hold-back.ts`). A node that takes over waits for the writes that others
+ * began before, so none of those may wait for that node. The message is for the client if nothing
+ * comes of it: another candidate may have been sent the write before, and have run it.
+ */
+export class HandedOver extends RedisError {}
+
+/** Part of the time left that the coordinator may use, so that its answer still arrives in time. */
+const shareOfTime = 0.9;
+
+class Forwarding<T> {
+  readonly answer = new Deferred<T>();
+  readonly #parts: ForwardParts;
+  readonly #bundled: BundledForwards;
+  readonly #plan: ForwardPlan<T>;
+  readonly #slot: number;
+  #body: Buffer;
+  readonly #begunAtMs: number;
+  readonly #endAtMs: number;
+  /** Members that were asked. */
+  #tried: number[] = [];
+  #open = 0;
+  /** The other member whose answer is awaited. */
+  #askedOf: number | undefined;
+  #failure: RedisError | undefined;
+  #version: number;
+
+  constructor(parts: ForwardParts, bundled: BundledForwards, place: Place, plan: ForwardPlan<T>) {
+    this.#parts = parts;
+    this.#bundled = bundled;
+    this.#plan = plan;
+    this.#slot = place.slot;
+    this.#version = parts.ring.oldest;
+    const timeoutMs = timeoutFor(parts, valueBytesOf(plan.what));
+    this.#begunAtMs = parts.system.clock.monotonicMs();
+    this.#endAtMs = plan.sinceMs + timeoutMs;
+    const leftMs = Math.max(0, this.#endAtMs - this.#begunAtMs);
+    const options = { r: plan.needs.r, w: plan.needs.w, timeoutMs: leftMs * shareOfTime };
+    this.#body = encodeForward(routeHead(parts, place), options, plan.what);
+  }
+
+  tryNext(): void {
+    if (!this.answer.pending) return;
+    const { system, succession } = this.#parts;
+    const leftMs = this.#endAtMs - system.clock.monotonicMs();
+    // Its client may have gone on through another node, and later writes may have come.
+    const isHeldUp = succession.stoodStillSince(this.#plan.sinceMs);
+    const member = leftMs > 0 && !isHeldUp ? this.#next() : undefined;
+    if (member === undefined) {
+      if (this.#open === 0) this.#fail(this.#failure ?? this.#noCoordinator());
+      return;
+    }
+    if (this.#tried.length > 0 && this.#isAwaitedBy(member)) {
+      this.#handedOver();
+      return;
+    }
+    this.#tried = pushed(this.#tried, member);
+    this.#open += 1;
+    outcomeOf(
+      () => this.#ask(member, leftMs),
+      (value) => this.answer.settle(value),
+      (error) => this.#failed(member, error),
+    );
+  }
+
+  #handedOver(): void {
+    const { message, code } = moreUncertain(this.#failure, new NotCoordinator());
+    this.answer.fail(new HandedOver(message, code));
+  }
+
+  /** The member takes over, and would keep this until it was over. */
+  #isAwaitedBy(member: number): boolean {
+    if (!this.#plan.mayBeginAnew || this.#open > 0) return false;
+    return this.#parts.terms.awaits(member, this.#begunAtMs);
+  }
+
+  /** The best of the routes is the coordinator, if there is one; a large ring has many others. */
+  #next(): number | undefined {
+    const tried = this.#tried;
+    const first = tried.length === 0 ? this.#parts.ring.coordinatorOf(this.#slot) : undefined;
+    return first ?? this.#plan.routes().find((member) => !tried.includes(member));
+  }
+
+  /** undefined: for no other member. */
+  waitsFor(member: number | undefined): void {
+    const { cohort } = this.#plan;
+    if (this.#askedOf !== undefined) cohort?.countForward(this.#askedOf, this.#slot, -1);
+    if (member !== undefined) cohort?.countForward(member, this.#slot, 1);
+    this.#askedOf = member;
+  }
+
+  /** The time is over: what was sent may have happened. */
+  expire(): void {
+    if (!this.answer.pending) return;
+    const { w } = this.#plan.needs;
+    const unanswered = new RedisError(`UNCERTAIN acknowledged by 0 of ${w} replicas in time`);
+    this.#fail(this.#open > 0 ? unanswered : (this.#failure ?? this.#noCoordinator()));
+  }
+
+  #ask(member: number, leftMs: number): Later<T> {
+    const { ring, transport, counts } = this.#parts;
+    if (member === ring.self) return this.#plan.here();
+    counts.forwards += 1;
+    this.waitsFor(member);
+    const mayShare = this.#plan.repeatable && this.#body.length <= forwardBytesMax;
+    const asked =
+      mayShare && ring.allCan('forward-all')
+        ? this.#bundled.ask(member, this.#body)
+        : transport.call(ring.idOf(member), peerKinds.forward, this.#body, leftMs);
+    return asked.then(this.#plan.decode);
+  }
+
+  #failed(member: number, error: unknown): void {
+    this.#open -= 1;
+    this.waitsFor(undefined);
+    if (!this.answer.pending) return;
+    if (isStale(error)) {
+      const goOn = (): void => this.#startAgain();
+      outcomeOf(() => this.#parts.catchUp(member), goOn, goOn);
+      return;
+    }
+    if (this.#plan.repeatable && this.#isBrokenLink(member, error)) {
+      this.#failure = this.#unanswered(member);
+      this.#tried = this.#tried.filter((one) => one !== member);
+      this.tryNext();
+      return;
+    }
+    if (isBusy(error)) {
+      this.#tried = this.#tried.filter((one) => one !== member);
+      this.#parts.hedge.add({ waited: () => this.tryNext() });
+      return;
+    }
+    if (this.#plan.mayBeginAnew && this.#open === 0 && isRefusedWith(error, 'not-coordinator')) {
+      this.#handedOver();
+      return;
+    }
+    const outcome = this.#judge(member, error);
+    this.#failure = moreUncertain(this.#failure, outcome.error);
+    if (outcome.goesOn) this.tryNext();
+    else this.#fail(this.#failure);
+  }
+
+  /** Begins anew by the current layouts if they have changed; else asks the next candidate. */
+  #startAgain(): void {
+    const { ring } = this.#parts;
+    if (!this.answer.pending) return;
+    if (ring.oldest > this.#version) {
+      if (this.#plan.mayBeginAnew) {
+        this.#handedOver();
+        return;
+      }
+      this.#version = ring.oldest;
+      this.#tried = [];
+      this.#body = restamped(this.#body, ring.oldest);
+    }
+    this.tryNext();
+  }
+
+  #fail(failure: RedisError): void {
+    const { counts } = this.#parts;
+    if (failure.code === 'uncertain') counts.writesUncertain += 1;
+    else counts.writeFailures += 1;
+    this.answer.fail(failure);
+  }
+
+  #judge(member: number, error: unknown): { error: RedisError; goesOn: boolean } {
+    const name = this.#parts.ring.nameOf(member);
+    const cause = error instanceof PeerError ? error.remoteError : error;
+    if (cause instanceof RedisError || cause instanceof StoreError) {
+      const refused = cause instanceof StoreError ? storageFailure(cause, name) : cause;
+      return { error: refused, goesOn: isRefusal(refused) };
+    }
+    if (!(error instanceof PeerError)) throw error;
+    if (!error.wasSent) return { error: this.#noCoordinator(), goesOn: true };
+    return { error: this.#unanswered(member), goesOn: this.#plan.repeatable };
+  }
+
+  /** The member is there and goes on coordinating: another one would decide beside it. */
+  #isBrokenLink(member: number, error: unknown): boolean {
+    if (!(error instanceof PeerError && error.code === 'lost')) return false;
+    return !this.#parts.ring.isDown(member);
+  }
+
+  #unanswered(member: number): RedisError {
+    const name = this.#parts.ring.nameOf(member);
+    const { w } = this.#plan.needs;
+    return new RedisError(`UNCERTAIN acknowledged by 0 of ${w} replicas: no answer of ${name}`);
+  }
+
+  #noCoordinator(): RedisError {
+    return tooFew(this.#plan.needs.w, 0);
+  }
+}
+
+export function forward<T>(
+  parts: ForwardParts & Pick<Parts, 'deadline'>,
+  bundled: BundledForwards,
+  place: Place,
+  plan: ForwardPlan<T>,
+): Deferred<T> {
+  const forwarding = new Forwarding(parts, bundled, place, plan);
+  const expire = (): void => forwarding.expire();
+  const deadline = atDeadline(parts, valueBytesOf(plan.what), expire, plan.sinceMs);
+  const over = (): void => {
+    deadline.cancel();
+    forwarding.waitsFor(undefined);
+  };
+  forwarding.answer.listen(over, over);
+  forwarding.tryNext();
+  return forwarding.answer;
+}
+
+function valueBytesOf(what: Forwarded): number {
+  if (what.op === 'put') return what.request.value?.length ?? 0;
+  return 'bytes' in what.update ? what.update.bytes.length : 0;
+}
+
+/** Converts a storage failure on the coordinator `name` to an error for the client. */
+function storageFailure({ code }: StoreError, name: string): RedisError {
+  if (code === 'unknown') return new RedisError(`UNCERTAIN the disk of ${name} failed`);
+  return new RedisError(`CLUSTERDOWN the coordinator ${name} is ${code}`);
+}
+
+/** The member is there and has too much to do at this moment; the write has not begun. */
+function isBusy(error: unknown): boolean {
+  if (!(error instanceof PeerError)) return false;
+  return error.code === 'overloaded' || isRefusedWith(error, 'busy');
+}
+
+/** Whether the error means that the write has certainly not happened. */
+function isRefusal(error: RedisError): boolean {
+  return isUnavailable(error) || error.code === 'not-writable';
+}
+
+/** What was sent anywhere may have happened, whatever others answered. */
+export function moreUncertain<T>(before: RedisError | undefined, now: T): RedisError | T {
+  return before?.code === 'uncertain' ? before : now;
+}

@@ -1,0 +1,159 @@
+/**
+ * Keeps copies of what other nodes have decided: records of this node's own, and hints for others.
+ *
+ * Acknowledgements come when the record is committed, as firmly as `appendfsync` says; with
+ * `synced`, which lets the sender delete a copy, when it is on the disk (rule: synced before
+ * deleted).
+ */
+import { emptyBytes, own } from '../../../base/bytes.ts';
+import { RedisError } from '../../../base/errors.ts';
+import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { type PeerId, type Request, refusalText } from '../../../cluster/transport/transport.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import { decodeRecord } from '../../../model/causal/record-codec.ts';
+import { compareDots, covered } from '../../../model/causal/version-vector.ts';
+import { winner } from '../../../model/causal/visible.ts';
+import type { Pending } from '../../../storage/replica/rows/overlay.ts';
+import { accessOfLate } from '../common/damage.ts';
+import { refuseStale } from '../common/heads.ts';
+import type { Parts } from '../common/parts.ts';
+import {
+  decodeHint,
+  decodeReplicate,
+  decodeReplicateAll,
+  encodeHeld,
+  type ReplicateRequest,
+  replicated,
+  replicateFlags,
+} from '../common/replicate-messages.ts';
+import { isSameRecord } from './record-trade.ts';
+
+type KeepParts = Pick<Parts, 'counts' | 'hints' | 'replica' | 'ring' | 'store'>;
+
+export class KeepService {
+  readonly #parts: KeepParts;
+
+  constructor(parts: KeepParts) {
+    this.#parts = parts;
+  }
+
+  replicate({ from, body }: Request): Later<Buffer> {
+    return this.#from(from, () => this.#replicate(decodeReplicate(body)));
+  }
+
+  /** The member that decided it matters only to nodes that compare collections. */
+  #from<T>(member: PeerId, store: () => T): T {
+    const { elements } = this.#parts.replica;
+    return elements.news.isIdle ? store() : elements.absorbing(member, store);
+  }
+
+  #replicate(request: ReplicateRequest): Later<Buffer> {
+    const written = this.#succeed(request);
+    return written === undefined ? this.#absorb(request) : written.answer(encodeHeld(undefined));
+  }
+
+  /** The usual write, which is stored as it came; undefined: it is something else. */
+  #succeed(request: ReplicateRequest): Pending | undefined {
+    const { replica, ring } = this.#parts;
+    const { place, flags, layout } = request;
+    const isUsual = layout >= ring.version && (flags & ~replicateFlags.examine) === 0;
+    if (!isUsual || !ring.isOwner(place.slot)) return undefined;
+    replica.hearFlush(place.db, request.flushStamp);
+    return replica.applySuccessor(place, request.bytes);
+  }
+
+  #absorb(request: ReplicateRequest): Later<Buffer> {
+    const { replica, store, ring } = this.#parts;
+    const { place, flags, bytes } = request;
+    refuseStale(request, ring.version);
+    if (!ring.isOwner(place.slot)) throw new RedisError('ERR this node is no owner of the key');
+    replica.hearFlush(place.db, request.flushStamp);
+    // A trade is answered with the merged record once that is committed, and the values in it may
+    // be those that came.
+    const kept = (flags & replicateFlags.trade) === 0 ? bytes : own(bytes);
+    const brought = decodeRecord(kept);
+    const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
+    const access = isLate ? accessOfLate(ring) : 'overwrite';
+    const merged = after(replica.absorbIfFits(place, brought, access), (held) =>
+      encodeHeld(this.#answerTo(brought, held, flags)),
+    );
+    if ((flags & replicateFlags.synced) === 0) return merged;
+    return after(merged, (answer) => store.sync().then(() => answer));
+  }
+
+  /** Each as if it had come alone. */
+  replicateAll({ from, body }: Request): Later<Buffer> {
+    return this.#from(from, () => this.#replicateAll(decodeReplicateAll(body)));
+  }
+
+  /**
+   * The answer waits for all. Writes are committed in their order, so of the usual ones it waits
+   * for the last.
+   */
+  #replicateAll(requests: readonly ReplicateRequest[]): Later<Buffer> {
+    this.#parts.replica.prefetchOf(requests);
+    const answer = new Deferred<Buffer>();
+    const codes = Buffer.alloc(requests.length, replicated.kept);
+    let open = 1;
+    const end = (): void => {
+      open -= 1;
+      if (open === 0) answer.settle(codes);
+    };
+    let last: Pending | undefined;
+    for (let at = 0; at < requests.length; at += 1) {
+      const request = requests[at] as ReplicateRequest;
+      const written = this.#succeed(request);
+      if (written !== undefined) {
+        last = written;
+        continue;
+      }
+      open += 1;
+      outcomeOf(
+        () => this.#absorb(request),
+        (held) => {
+          codes[at] = held[0] ?? replicated.refused;
+          end();
+        },
+        (error) => {
+          codes[at] = replicated.refused;
+          if (refusalText(error) === undefined) answer.fail(error);
+          else end();
+        },
+      );
+    }
+    if (last === undefined) end();
+    else last.listen({ settle: end, fail: (error) => answer.fail(error) });
+    return answer;
+  }
+
+  /** What the sender wants to hear of the merged record. */
+  #answerTo(brought: Record, held: Record, flags: number): Record | undefined {
+    if ((flags & replicateFlags.examine) !== 0) return unseenBy(brought, held);
+    if ((flags & replicateFlags.trade) === 0 || isSameRecord(brought, held)) return undefined;
+    this.#parts.counts.sync.recordsSent += 1;
+    return held;
+  }
+
+  hint({ body }: Request): Later<Buffer> {
+    const { hints, replica, ring } = this.#parts;
+    const request = decodeHint(body);
+    const { target, place, record } = request;
+    refuseStale(request, ring.version);
+    replica.hearFlush(place.db, request.flushStamp);
+    const kept = hints.keep(target, place, record, 'load-bearing');
+    return after(kept, () => emptyBytes);
+  }
+}
+
+/**
+ * The merged record, if a reader of it would see a write that this one has not seen; not if the
+ * write has been seen and superseded (rule: the later SET wins).
+ */
+function unseenBy(write: Record, merged: Record): Record | undefined {
+  const best = winner(merged.siblings);
+  if (best === undefined || covered(write.vv, best.dot)) return undefined;
+  const isThere = write.siblings.every(({ dot }) =>
+    merged.siblings.some((sibling) => compareDots(sibling.dot, dot) === 0),
+  );
+  return isThere ? merged : undefined;
+}

@@ -1,0 +1,63 @@
+/**
+ * Repairs a single record for anti-entropy (replication/antientropy/exchange.ts): makes it equal at two owners,
+ * or replaces one that this node cannot read.
+ */
+import type { Later } from '../../../base/later.ts';
+import { emptyRecord, type Record } from '../../../model/causal/record.ts';
+import { compareDots, compareVersions } from '../../../model/causal/version-vector.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { writeHead } from '../common/heads.ts';
+import type { Parts } from '../common/parts.ts';
+import { peerKinds } from '../common/peer-kinds.ts';
+import { decodeHeld, encodeReplicate, replicateFlags } from '../common/replicate-messages.ts';
+import { QuorumRead, type ReadParts, soundCopiesNeeded } from '../reads/quorum-read.ts';
+
+/** The time for one record, which may have the longest value; no client waits for it. */
+const timeoutMs = 30_000;
+
+/**
+ * Sends the own record, if any, and merges the answer, so that both sides hold the same unless a
+ * write comes. Fails with a PeerError or a StoreError.
+ */
+export async function trade(
+  parts: Pick<Parts, 'counts' | 'replica' | 'ring' | 'transport'>,
+  member: number,
+  place: Place,
+): Promise<void> {
+  const { ring, transport, replica, counts } = parts;
+  const record = await replica.readRecord(place);
+  if (!isSameRecord(record, emptyRecord)) counts.sync.recordsSent += 1;
+  const body = encodeReplicate(writeHead(parts, place), replicateFlags.trade, record);
+  await transport
+    .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
+    .then((answer): Later<unknown> => {
+      const held = decodeHeld(answer);
+      return held && replica.absorbIfFits(place, held);
+    });
+}
+
+/** Repairs a corrupt record by reading it from other owners (quorum-read.ts). */
+export async function mend(parts: ReadParts, place: Place): Promise<boolean> {
+  const needed = soundCopiesNeeded(parts, place.db);
+  if (needed < 1) return false;
+  const { ring, replica } = parts;
+  // Else what is in memory may be the only copy at hand.
+  if (ring.countUp(ring.ownersOf(place.slot)) > needed) replica.rows.uncache(place);
+  try {
+    await new QuorumRead(parts, place, needed).start();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export function isSameRecord(a: Record, b: Record): boolean {
+  return (
+    compareVersions(a.vv, b.vv) === 'equal' &&
+    a.siblings.length === b.siblings.length &&
+    a.siblings.every(({ dot }, at) => {
+      const other = b.siblings[at];
+      return other !== undefined && compareDots(dot, other.dot) === 0;
+    })
+  );
+}

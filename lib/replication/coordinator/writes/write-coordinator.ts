@@ -1,0 +1,164 @@
+/**
+ * The writes that this node coordinates, as an owner or, when no owner can be reached, as a
+ * fallback that writes into its hint (Dynamo 4.5, 4.6).
+ *
+ *   plain        SET covers all that this replica holds. Nearly all writes are such, so what is in
+ *                memory is overwritten without decoding it (`overwrite`).
+ *   contextual   DYN.PUT, DYN.DEL and tracked SETs cover exactly what their client has seen.
+ *   read-modify  reads a quorum first and decides on that.
+ *
+ * `overwrite` borrows its bytes for the call. `update` and `put` may run later, so their bytes are
+ * copies (`borrowed.ts`).
+ */
+import { RedisError } from '../../../base/errors.ts';
+import type { Deferred, Later } from '../../../base/later.ts';
+import type { VersionVector } from '../../../model/causal/record.ts';
+import type { Update } from '../../../model/strings/update.ts';
+import type { Place } from '../../../storage/records/place.ts';
+import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';
+import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
+import { atDeadline } from '../common/deadlines.ts';
+import type { Gates } from '../common/gates.ts';
+import { RingWaits } from '../common/ring-waits.ts';
+import { Undecided } from '../common/undecided.ts';
+import {
+  type BlindSet,
+  decidePut,
+  decideUpdate,
+  Overwritten,
+  readsNothing,
+} from '../common/update-core.ts';
+import { BatchedReads } from '../reads/batched-reads.ts';
+import { readToDecide } from '../reads/deciding-reads.ts';
+import type { DigestReads } from '../reads/digest-reads.ts';
+import type { ElementReads } from '../reads/element-reads.ts';
+import { BundledWrites } from './bundled-writes.ts';
+import { coverUnseen, QuorumWrite } from './quorum-write.ts';
+import { Replication } from './replication.ts';
+import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
+
+export interface Needs {
+  readonly w: number;
+  readonly r: number;
+  /** When the time of the request began, by the monotonic clock; left out: now. */
+  readonly sinceMs?: number;
+}
+
+export class WriteCoordinator {
+  readonly #tools: WriteTools;
+
+  /** `lent`: what units of work hold. */
+  constructor(parts: WriteParts, reads: DigestReads, elements: ElementReads, lent: Gates) {
+    this.#tools = {
+      lent,
+      elements,
+      parts,
+      reads: new BatchedReads((place, r) =>
+        readToDecide(parts, place, r, (most) => reads.readKnown(place, most)),
+      ),
+      waits: new RingWaits(parts),
+      undecided: new Undecided(),
+      bundledWrites: new BundledWrites(parts),
+    };
+  }
+
+  /**
+   * The usual SET, over what is in memory. `value` is borrowed for the call. undefined: there is
+   * more to it, so this is for `update`.
+   */
+  overwrite(place: Place, value: BlindSet, w: number): Later<UpdateResult> | undefined {
+    const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
+    const { ring, replica, system, decisions } = parts;
+    if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
+    // It would overtake an earlier one that has had to wait.
+    if (!ring.isOwner(place.slot) || undecided.has(place)) return undefined;
+    const written = replica.overwrite(place, value);
+    if (written === undefined) return undefined;
+    const startedAtMs = system.clock.monotonicMs();
+    const { row } = written;
+    const needs = { w, examine: true, ownShare: ring.self };
+    const delivery =
+      bundledWrites.start(place, recordIn(row), needs) ??
+      Replication.start(parts, place, readRecord(row), needs);
+    const valueBytes = value.bytes.length;
+    const deadline = atDeadline(parts, valueBytes, () => delivery.expire(), startedAtMs);
+    written.listen(delivery);
+    const decision = decisions.begin();
+    return delivery.outcome.then(
+      (unseen) => {
+        deadline.cancel();
+        if (unseen.length === 0) {
+          decision.end();
+          return new Overwritten(row);
+        }
+        const first = { delivery, startedAtMs };
+        const covered = coverUnseen(this.#tools, place, { w, valueBytes }, first, unseen);
+        const end = (): void => decision.end();
+        covered.listen(end, end);
+        return covered;
+      },
+      (error: unknown) => {
+        decision.end();
+        throw error;
+      },
+    );
+  }
+
+  /** `context`: exactly what the client has seen is replaced. */
+  update(
+    place: Place,
+    update: Update,
+    { w, r, sinceMs }: Needs,
+    context: VersionVector | undefined,
+  ): Later<UpdateResult> {
+    const valueBytes = 'bytes' in update ? update.bytes.length : 0;
+    const isBlind = context === undefined && readsNothing(update);
+    if (context === undefined && !isBlind) this.#refuseUnlessOwner(place);
+    const { replica, settings } = this.#tools.parts;
+    return this.#write(place, {
+      w,
+      valueBytes,
+      sinceMs,
+      context,
+      decide: (current) => {
+        const seen = context && replica.forgotten.takeOutOfContext(place, context);
+        return replica.ifFits(current, decideUpdate(current, update, settings().limits, seen));
+      },
+      ...(isBlind && { isPlain: true }),
+      ...(context === undefined && !isBlind && { r }),
+    });
+  }
+
+  /** Answers the client's context and the write itself. */
+  put(place: Place, request: PutRequest, { w, sinceMs }: Omit<Needs, 'r'>): Later<VersionVector> {
+    const { replica, settings } = this.#tools.parts;
+    const written = this.#write(place, {
+      w,
+      sinceMs,
+      valueBytes: request.value?.length ?? 0,
+      context: request.context,
+      decide: (current) => {
+        const context = replica.forgotten.takeOutOfContext(place, request.context);
+        return decidePut(current, { ...request, context }, settings().limits.siblingLimit);
+      },
+      sendsAlways: true,
+    });
+    return written.then(({ vv }) => vv);
+  }
+
+  /** Settles once the writes of these keys that are under way here have decided. */
+  settled(places: readonly Place[]): Later<void> {
+    return this.#tools.undecided.settled(places);
+  }
+
+  #write(place: Place, plan: WritePlan): Deferred<UpdateResult> {
+    return new QuorumWrite(this.#tools, place, plan).start();
+  }
+
+  #refuseUnlessOwner({ slot }: Place): void {
+    const { ring, counts } = this.#tools.parts;
+    if (ring.isOwner(slot)) return;
+    counts.writeFailures += 1;
+    throw new RedisError('CLUSTERDOWN need 1 owner of the key, 0 reachable');
+  }
+}

@@ -1,0 +1,187 @@
+/**
+ * Delivers hints (Dynamo 4.6). As soon as a target answers again, and every second while there are
+ * hints for it, they are sent in the order of their keys, a bounded number at a time. A hint is
+ * deleted only after the target has confirmed it from its disk, and only if it is still what was
+ * delivered: a write that came meanwhile waits for the next round.
+ *
+ * After a change of the layout the target of a hint may no longer own the key, or may be gone. Such
+ * stray hints are looked for after each change and sent to all current owners of the key.
+ *
+ * Only time, the target's return and changes of the layout trigger this, never idleness, so a
+ * holder under constant load delivers too (OpenRiak #48, scylla #18761).
+ */
+import { mapKey } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
+import type { Timer } from '../../base/runtime/ports.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import type { Hint } from '../../storage/replica/hint-store.ts';
+import { isCorruptThere } from '../coordinator/common/damage.ts';
+import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import { allOwnersOf, pushSynced } from './synced-push.ts';
+
+type HandoffParts = AskingParts &
+  Pick<Parts, 'background' | 'counts' | 'hints' | 'replica' | 'store'>;
+
+const periodMs = 1000;
+/** How many hints for one target may be under way. */
+const inFlightMax = 64;
+/** The time between two searches while stray hints could not be delivered. */
+const searchMs = 5000;
+
+export class Handoff {
+  readonly #parts: HandoffParts;
+  readonly #mayBeOld: () => boolean;
+  readonly #running = new Map<number, Promise<unknown>>();
+  #timer: Timer | undefined;
+  #searching: Promise<void> | undefined;
+  #searchedAtMs = Number.NEGATIVE_INFINITY;
+  /** By target: the layouts for which its hints were searched and none is stray. */
+  readonly #searched = new Map<string, readonly Layout[]>();
+  #stopped = false;
+
+  /** `mayBeOld`: whether the hints may be those of an old disk (refill.ts). */
+  constructor(parts: HandoffParts, mayBeOld: () => boolean) {
+    this.#parts = parts;
+    this.#mayBeOld = mayBeOld;
+  }
+
+  start(): void {
+    const { system, ring } = this.#parts;
+    this.#timer = system.timers.every(periodMs, () => this.#look());
+    ring.onChange(() => {
+      this.#searchedAtMs = Number.NEGATIVE_INFINITY;
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    await Promise.all([...this.#running.values(), this.#searching]);
+  }
+
+  /** Called when a member answers again. */
+  peerBack(member: number): void {
+    if (this.#stopped || this.#running.has(member) || this.#parts.hints.pending === 0) return;
+    const target = this.#parts.ring.idBytesOf(member);
+    const delivering = this.#walk(target, (hint) => this.#deliver(member, hint)).finally(() =>
+      this.#running.delete(member),
+    );
+    this.#running.set(member, delivering);
+  }
+
+  #look(): void {
+    const { ring, hints, system } = this.#parts;
+    if (hints.pending === 0) return;
+    for (const member of ring.active) {
+      if (member !== ring.self && ring.verdict(member) === 'up') this.peerBack(member);
+    }
+    const nowMs = system.clock.monotonicMs();
+    if (this.#searching !== undefined || nowMs - this.#searchedAtMs < searchMs) return;
+    this.#searchedAtMs = nowMs;
+    this.#searching = this.#search().finally(() => {
+      this.#searching = undefined;
+    });
+  }
+
+  /**
+   * Searches the hints of every target for stray ones: once for each set of layouts, and again
+   * while some cannot be delivered or the target owns nothing any more.
+   */
+  async #search(): Promise<void> {
+    const { ring, hints, system } = this.#parts;
+    try {
+      for (const target of await hints.targets()) {
+        const { layouts } = ring;
+        const name = mapKey(target);
+        const member = ring.numberOf(target.toString('hex')) ?? notAMember;
+        if (ring.active.includes(member) && this.#searched.get(name) === layouts) continue;
+        const haveGone = await this.#walk(target, (hint) => this.#sendOn(member, target, hint));
+        if (haveGone && ring.layouts === layouts) this.#searched.set(name, layouts);
+      }
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      system.log.verbose('the search for stray hints was put off', { reason: error.message });
+    }
+  }
+
+  /**
+   * Calls `handOver` for every hint for one target; false if one call returned false. Stops early
+   * if a call fails; the next search continues.
+   */
+  async #walk(target: Buffer, handOver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
+    const { hints, system, background } = this.#parts;
+    let haveGone = true;
+    let from: Buffer | undefined;
+    try {
+      while (!this.#stopped) {
+        await background.slice();
+        const page = await hints.page(target, from, inFlightMax);
+        const last = page.at(-1);
+        if (last === undefined) return haveGone;
+        if (this.#mayBeOld()) break;
+        from = last.place.storageKey;
+        const gone = await Promise.all(page.map(handOver));
+        haveGone &&= gone.every((hasGone) => hasGone);
+      }
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      const fields = { target: target.toString('hex'), reason: error.message };
+      system.log.verbose('handoff put off', fields);
+    }
+    return false;
+  }
+
+  /** Sends a hint to its target. */
+  async #deliver(member: number, hint: Hint): Promise<boolean> {
+    const target = this.#parts.ring.idBytesOf(member);
+    if (allOwnersOf(this.#parts, hint.place.slot).includes(member)) {
+      try {
+        await this.#handOver(target, hint, [member]);
+        return true;
+      } catch (error) {
+        // This one waits until the row there is repaired; those behind it do not.
+        if (isCorruptThere(error)) return false;
+        throw error;
+      }
+    }
+    this.#searched.delete(mapKey(target));
+    return false;
+  }
+
+  /**
+   * Sends a hint to all owners, unless its target is another member that is one of them. Earlier
+   * versions could ask a node to keep one for itself.
+   */
+  async #sendOn(member: number, target: Buffer, hint: Hint): Promise<boolean> {
+    const { ring } = this.#parts;
+    const owners = allOwnersOf(this.#parts, hint.place.slot);
+    if (owners.includes(member) && member !== ring.self) return true;
+    if (owners.some((owner) => ring.isDown(owner))) return false;
+    return this.#handOver(target, hint, owners).then(
+      () => true,
+      (error: unknown) => {
+        if (!isPassing(error)) throw error;
+        return false;
+      },
+    );
+  }
+
+  /** Sends the hint to these nodes and removes it once it is on their disks. */
+  async #handOver(
+    target: Buffer,
+    { place, record, row }: Hint,
+    to: readonly number[],
+  ): Promise<void> {
+    const { hints, counts } = this.#parts;
+    await pushSynced(this.#parts, place, record, to);
+    if (await hints.removeIfUnchanged(target, place, row)) counts.hintsDelivered += 1;
+  }
+}
+
+/** No member has this number. */
+const notAMember = -1;
+
+function isPassing(error: unknown): error is PeerError | StoreError {
+  return error instanceof PeerError || error instanceof StoreError;
+}

@@ -1,0 +1,66 @@
+/**
+ * Sends one record to all its owners, each of which answers once it is on its disk. Only then may
+ * another node delete its copy (rule: synced before deleted).
+ */
+import { after, Deferred } from '../../base/later.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { decodeRecord } from '../../model/causal/record-codec.ts';
+import type { Place } from '../../storage/records/place.ts';
+import { accessOfLate, isCorruptThere } from '../coordinator/common/damage.ts';
+import { timeoutFor } from '../coordinator/common/deadlines.ts';
+import { writeHead } from '../coordinator/common/heads.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import { peerKinds } from '../coordinator/common/peer-kinds.ts';
+import {
+  decodeReplicate,
+  encodeReplicate,
+  replicateFlags,
+} from '../coordinator/common/replicate-messages.ts';
+
+/** The time for an answer, because the owners sync their disks first. */
+const diskMs = 5000;
+
+/**
+ * Settles once all of these members, perhaps this node too, have the record on their disks. Fails
+ * with the first PeerError or StoreError. `record` is borrowed for the turn.
+ */
+export function pushSynced(
+  parts: Pick<Parts, 'replica' | 'ring' | 'settings' | 'store' | 'transport'>,
+  place: Place,
+  record: Record,
+  owners: readonly number[],
+): Promise<unknown> {
+  const { ring, transport, replica, store } = parts;
+  const body = encodeReplicate(writeHead(parts, place), replicateFlags.synced, record);
+  const timeoutMs = diskMs + timeoutFor(parts, body.length);
+  const send = (owner: number, bytes: Buffer): PromiseLike<unknown> =>
+    transport.call(ring.idOf(owner), peerKinds.replicate, bytes, timeoutMs);
+  const pushes = owners.map((owner): PromiseLike<unknown> => {
+    if (owner !== ring.self) return send(owner, body);
+    const held = new Deferred<void>();
+    held.follow(() =>
+      after(replica.absorbIfFits(place, record, accessOfLate(ring)), () => store.sync()),
+    );
+    return held;
+  });
+  return Promise.all(pushes).catch(async (error: unknown) => {
+    const areAll = owners.length === allOwnersOf(parts, place.slot).length;
+    if (areAll && isCorruptThere(error) && (await areCorrupt(pushes))) {
+      // This copy is all that is left, so it repairs theirs. The next try finds it there.
+      const last = decodeRecord(decodeReplicate(body).bytes);
+      const repair = encodeReplicate(writeHead(parts, place), 0, last);
+      await Promise.all(owners.map((owner) => send(owner, repair)));
+    }
+    throw error;
+  });
+}
+
+async function areCorrupt(pushes: readonly PromiseLike<unknown>[]): Promise<boolean> {
+  const ends = await Promise.allSettled(pushes);
+  return ends.every((end) => end.status === 'rejected' && isCorruptThere(end.reason));
+}
+
+/** All owners of the slot in the active layouts. */
+export function allOwnersOf({ ring }: Pick<Parts, 'ring'>, slot: number): readonly number[] {
+  return [...new Set(ring.ownerSets(slot).flat())];
+}

@@ -1,0 +1,113 @@
+/**
+ * The messages that send the records of some slots to a new owner (transfers.ts).
+ *
+ *   transfer  varint version | varint slot from | varint slot to (exclusive)
+ *             | varint length | storage key behind which to go on, empty: from the first
+ *             | varint n | n times the hash of a slot (8), from the one with that key on; or n = 0
+ *   page      varint n | n times flush stamp (7) | varint length | storage key to go on behind,
+ *             empty: the end | varint count | count times (varint length | storage key
+ *             | varint length | record)
+ *
+ * The flush stamps come before the records that they hide, so that nothing flushed is brought back.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes, own } from '../../base/bytes.ts';
+import type { Hash64 } from '../../base/keyed-hash.ts';
+import type { Record, Stamp } from '../../model/causal/record.ts';
+import { decodeRecord, recordBytes, writeRecord } from '../../model/causal/record-codec.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import { type Place, placeOfStorageKey, readPlace } from '../../storage/records/place.ts';
+import type { Slots } from '../../storage/replica/record-pages.ts';
+import { addHash, hashBytes, readHash } from '../antientropy/sync-messages.ts';
+
+export interface TransferRequest {
+  /** The version of the layout that is being filled. */
+  readonly version: number;
+  readonly slots: Slots;
+  /** The storage key after which to continue. */
+  readonly behind: Buffer | undefined;
+  /** The hashes of the slots from that key's on; empty if they are not known. */
+  readonly hashes: readonly Hash64[];
+}
+
+export interface TransferredRecord {
+  readonly place: Place;
+  readonly record: Record;
+}
+
+export interface TransferPage {
+  /** The flush stamps of all databases, as the sender knows them. */
+  readonly flushStamps: readonly Stamp[];
+  readonly next: Buffer | undefined;
+  readonly records: readonly TransferredRecord[];
+}
+
+/** The slot of the key after which to continue, or the first of all. */
+export function firstSlot({ from }: Slots, behind: Buffer | undefined): number {
+  return behind === undefined ? from : Math.max(from, placeOfStorageKey(behind).slot);
+}
+
+export function encodeTransfer({ version, slots, behind, hashes }: TransferRequest): Buffer {
+  const writer = new ByteWriter(32 + (behind?.length ?? 0) + hashes.length * hashBytes)
+    .varint(version)
+    .varint(slots.from)
+    .varint(slots.to)
+    .text(behind ?? emptyBytes)
+    .varint(hashes.length);
+  for (const hash of hashes) addHash(writer, hash);
+  return writer.done();
+}
+
+export function decodeTransfer(body: Buffer): TransferRequest {
+  const reader = new ByteReader('a transfer request', body);
+  const version = reader.varint();
+  const slots = { from: reader.varint(), to: reader.varint() };
+  if (slots.from >= slots.to || slots.to > slotCount) throw reader.error('names no slots');
+  const behind = keyOf(own(reader.bytes(reader.varint())));
+  const count = reader.varint();
+  if (count !== 0 && count !== slots.to - firstSlot(slots, behind)) {
+    throw reader.error('has other hashes than slots');
+  }
+  reader.need(count * hashBytes);
+  const hashes = Array.from({ length: count }, () => readHash(reader));
+  reader.finish();
+  return { version, slots, behind, hashes };
+}
+
+export function encodePage({ flushStamps, next, records }: TransferPage): Buffer {
+  const bytes = records.reduce(
+    (sum, { place, record }) => sum + place.storageKey.length + recordBytes(record) + 8,
+    64 + flushStamps.length * 7,
+  );
+  const writer = new ByteWriter(bytes).varint(flushStamps.length);
+  for (const stamp of flushStamps) writer.stamp(stamp);
+  writer.text(next ?? emptyBytes).varint(records.length);
+  for (const { place, record } of records) {
+    const length = recordBytes(record);
+    writer.text(place.storageKey).varint(length);
+    writer.fill(length, (target, at) => writeRecord(target, at, record));
+  }
+  return writer.done();
+}
+
+/** Values are views of `body`. */
+export function decodePage(body: Buffer): TransferPage {
+  const reader = new ByteReader('a page of a transfer', body);
+  const flushStamps: Stamp[] = [];
+  for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
+  const next = keyOf(reader.bytes(reader.varint()));
+  const records: TransferredRecord[] = [];
+  for (let left = reader.varint(); left > 0; left -= 1) {
+    const place = readPlace(reader);
+    const bytes = reader.bytes(reader.varint());
+    records.push({ place, record: decodeRecord(bytes) });
+  }
+  reader.finish();
+  return { flushStamps, next, records };
+}
+
+function keyOf(bytes: Buffer): Buffer | undefined {
+  return bytes.length === 0 ? undefined : bytes;
+}

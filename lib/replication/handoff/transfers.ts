@@ -1,0 +1,134 @@
+/**
+ * Sends the records of some slots from an old owner to a new one, page by page (rule: layout
+ * change). An old owner does this only once it writes to the new layout, or a newer one, and all
+ * writes that it began before are committed. Each write that was not sent to the new owner is then
+ * in the pages of enough old owners.
+ *
+ * The request has the hashes of the new owner's slots, as far as it knows them, and equal slots are
+ * skipped: a second old owner holds mostly what the first one has sent.
+ */
+import { RedisError } from '../../base/errors.ts';
+import { after, type Later } from '../../base/later.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import { slotCount } from '../../model/ring/slots.ts';
+import {
+  type PagedRecord,
+  type RecordPage,
+  RecordPages,
+  type Slots,
+} from '../../storage/replica/record-pages.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import { peerKinds } from '../coordinator/common/peer-kinds.ts';
+import { mayBeOldDisk } from './refill.ts';
+import {
+  decodeTransfer,
+  encodePage,
+  firstSlot,
+  type TransferRequest,
+} from './transfer-messages.ts';
+
+type TransferParts = Pick<
+  Parts,
+  'background' | 'replica' | 'ring' | 'store' | 'transport' | 'trees'
+>;
+
+export interface TransfersOptions {
+  /** Whether the records may be those of an old disk (refill.ts). */
+  mayBeOld(): boolean;
+  /**
+   * Settles once all writes that began before this node adopted its newest layout are committed.
+   */
+  barrier(): Later<void>;
+}
+
+/** A page takes a millisecond or two to read and to merge. */
+const pageLimits = { bytes: 64 * 1024, rows: 128 } as const;
+
+/** The side that is asked. */
+export class Transfers {
+  readonly #parts: TransferParts;
+  readonly #options: TransfersOptions;
+  readonly #pages: RecordPages;
+
+  constructor(parts: TransferParts, options: TransfersOptions) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#pages = new RecordPages(parts.replica, parts.store);
+  }
+
+  start(): void {
+    this.#parts.transport.handle(peerKinds.transfer, ({ from, body }) => {
+      const request = decodeTransfer(body);
+      this.#refuse(from, request);
+      return after(this.#options.barrier(), () => this.#answer(from, request));
+    });
+  }
+
+  async #answer(from: PeerId, request: TransferRequest): Promise<Buffer> {
+    const { replica, background } = this.#parts;
+    await background.slice();
+    const { records, next } = await this.#page(request);
+    // Check again: this node may have dropped slots that it no longer owns.
+    this.#refuse(from, request);
+    const flushStamps = replica.flushed.toArray();
+    const held = records.filter(({ record }) => record.vv.length > 0);
+    return encodePage({ flushStamps, next, records: held });
+  }
+
+  /** One page of records from the slots that differ. */
+  async #page(request: TransferRequest): Promise<Omit<RecordPage, 'corrupt'>> {
+    const records: PagedRecord[] = [];
+    let { bytes, rows } = pageLimits;
+    for (const slots of this.#differing(request)) {
+      const page = await this.#pages.page(request.behind, slots, { bytes, rows });
+      records.push(...page.records);
+      if (page.next !== undefined) return { records, next: page.next };
+      rows -= page.records.length;
+      for (const { row } of page.records) bytes -= row.length;
+      const last = page.records.at(-1);
+      if (last !== undefined && (rows <= 0 || bytes <= 0)) {
+        return { records, next: last.place.storageKey };
+      }
+    }
+    return { records, next: undefined };
+  }
+
+  /** The runs of slots that differ, in order. */
+  #differing({ slots, behind, hashes }: TransferRequest): readonly Slots[] {
+    const { trees } = this.#parts;
+    if (hashes.length === 0 || !trees.complete) return [slots];
+    const first = firstSlot(slots, behind);
+    const runs: Slots[] = [];
+    for (const [at, { low, high }] of hashes.entries()) {
+      const slot = first + at;
+      const own = trees.slot(slot);
+      if (own.low === low && own.high === high) continue;
+      const last = runs.at(-1);
+      if (last?.to === slot) runs[runs.length - 1] = { from: last.from, to: slot + 1 };
+      else runs.push({ from: slot, to: slot + 1 });
+    }
+    return runs;
+  }
+
+  /**
+   * Only owners in the oldest active layout can be asked, because they hold everything written
+   * before it.
+   */
+  #refuse(from: PeerId, { version, slots }: TransferRequest): void {
+    const { ring } = this.#parts;
+    if (this.#options.mayBeOld()) throw new RedisError(mayBeOldDisk);
+    if (ring.version < version) {
+      throw new RedisError(`ERR layout ${version} is not adopted here, ${ring.version} is`);
+    }
+    if (ring.layouts.at(-1)?.members.includes(from) !== true) {
+      throw new RedisError(`ERR you are no member of layout ${ring.version}`);
+    }
+    const slotsEach = slotCount / ring.reading.partitions;
+    const last = ring.partitionOf(slots.to - 1);
+    for (let partition = ring.partitionOf(slots.from); partition <= last; partition += 1) {
+      if (!ring.owns(ring.oldest, partition * slotsEach)) {
+        throw new RedisError(`ERR partition ${partition} is not owned here, in ${ring.oldest}`);
+      }
+    }
+  }
+}

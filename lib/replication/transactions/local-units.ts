@@ -1,0 +1,153 @@
+/** Units of work in a ring with one member: every key is here, and its replica every quorum. */
+import { RedisError } from '../../base/errors.ts';
+import { type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
+import type { Clock } from '../../base/runtime/ports.ts';
+import type { Stamp } from '../../model/causal/record.ts';
+import type { Locator, Place } from '../../storage/records/place.ts';
+import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import { doesWithout, type LookUp } from '../../storage/replica/look-up.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { Gates } from '../coordinator/common/gates.ts';
+import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import type { Parcels } from './parcels.ts';
+import type { Parcel, Recipient, Taken, Unit, UnitNeeds, Units } from './unit.ts';
+import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
+
+export interface LocalUnitsOptions {
+  readonly replica: Replica;
+  readonly locator: Locator;
+  readonly clock: Clock;
+  readonly outside: Coordinator;
+  readonly gates: Gates;
+  readonly limits: () => UpdateLimits;
+  /** Whether the ring still has this one member. */
+  readonly isAlone: () => boolean;
+  /** Whether no other node holds anything. */
+  readonly isSole: () => boolean;
+  readonly parcels: Pick<Parcels, 'local' | 'pack'>;
+}
+
+export class LocalUnits implements Units {
+  readonly #options: LocalUnitsOptions;
+
+  constructor(options: LocalUnitsOptions) {
+    this.#options = options;
+  }
+
+  nodeFor(): KeysCoordinator {
+    return 'here';
+  }
+
+  haveCommonOwner(): boolean {
+    return true;
+  }
+
+  mayRunHere(): boolean {
+    return true;
+  }
+
+  run<T>({ keys, looksUp, recipient }: UnitNeeds, body: (unit: Unit) => T): Later<T> {
+    const { locator } = this.#options;
+    const places = keys.map(({ db, key }) => locator.locate(db, key));
+    return new UnitRun(new LocalGround(this.#options, looksUp, recipient), places, body).start();
+  }
+}
+
+/** The data of one node as one unit sees them. */
+class LocalGround implements UnitGround {
+  nowMs: number;
+  usesSummaries = true;
+  readonly limits: UpdateLimits;
+  readonly outside: Coordinator;
+  readonly locator: Locator;
+  readonly #options: LocalUnitsOptions;
+  readonly #looksUp: LookUp | undefined;
+  readonly #recipient: Recipient | undefined;
+
+  constructor(
+    options: LocalUnitsOptions,
+    looksUp: LookUp | undefined,
+    recipient: Recipient | undefined,
+  ) {
+    this.#recipient = recipient;
+    this.#options = options;
+    this.#looksUp = looksUp;
+    this.nowMs = options.clock.wallMs();
+    this.limits = options.limits();
+    this.outside = options.outside;
+    this.locator = options.locator;
+  }
+
+  /** undefined: some slots are held for longer than a turn. */
+  get openNow(): OpenDraft | undefined {
+    const { replica, gates } = this.#options;
+    const { nowMs } = this;
+    if (!gates.areOpen) return undefined;
+    return (place, flushedBy) => replica.drafts.open(place, nowMs, flushedBy);
+  }
+
+  guess(place: Place): Draft {
+    return this.#options.replica.drafts.guess(place, this.nowMs);
+  }
+
+  awaits(answers: Later<void>): void {
+    const goOn = (): void => {
+      this.nowMs = this.#options.clock.wallMs();
+    };
+    outcomeOf(() => answers, goOn, goOn);
+  }
+
+  drawStamp(): Stamp {
+    return this.#options.replica.issuers.clock.tick(this.nowMs);
+  }
+
+  /** Waits for those that hold slots for longer than a turn. */
+  together<A>(places: readonly Place[], turn: (open: OpenDraft) => A): Later<A> {
+    const { replica, gates } = this.#options;
+    const { nowMs } = this;
+    if (gates.areOpen) {
+      const looksUp = this.#looksUp;
+      const { usesSummaries } = this;
+      return replica.drafts.together(places, nowMs, turn, {
+        doesWithout: looksUp && doesWithout[looksUp],
+        usesSummaries,
+        isRerun: !usesSummaries,
+      });
+    }
+    const slots = new Set(places.map(({ slot }) => slot));
+    return gates.hold([...slots], () =>
+      replica.drafts.together(places, nowMs, (open) =>
+        turn((place, flushedBy) => (slots.has(place.slot) ? open(place, flushedBy) : undefined)),
+      ),
+    );
+  }
+
+  commit({ changed, drafts, flushes, taken }: Outcome): Later<void> {
+    const { replica } = this.#options;
+    if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
+    if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
+    replica.drafts.requireSpaceFor(changed);
+    if (flushes.size === 0) {
+      const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
+      // One that is refused at once throws, so that the unit leaves nothing in memory.
+      const stored = unwrapped(replica.drafts.commit(changed, this.#options.isSole));
+      if (parcel !== undefined) this.#recipient?.expects(parcel);
+      return stored;
+    }
+    const stored = replica.rows.asOne(() => {
+      const flushed = [...new Set(flushes.values())].map((stamp) => {
+        const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
+        return replica.flush(dbs, stamp);
+      });
+      return [...flushed, replica.drafts.commit(changed, this.#options.isSole)];
+    });
+    return Promise.all(stored).then(nothing);
+  }
+
+  /** The last other member may still have clients for a while after it has left. */
+  #parcelOf(taken: readonly Taken[]): Parcel | undefined {
+    const { parcels } = this.#options;
+    return this.#recipient?.isElsewhere === true ? parcels.pack(taken).sent : parcels.local(taken);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * What nodes tell each other of parcels (parcels.ts).
+ *
+ *   label          number u48 | storage key of a key that it was taken from
+ *   delivered      number u48, for each
+ *   commitTaken    parcel | as `commit`
+ *   commitParcels  varint count | parcel, each | as `commit`
+ *     parcel       number u48 | length of what was taken, varint | what was taken
+ *     taken        storage key | u8 kind | varint count | (name, value) each, for each key
+ *
+ * Storage keys, names and values have their length before them.
+ */
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
+import { type Place, readPlace } from '../../storage/records/place.ts';
+import { unitKinds } from './peer-kinds.ts';
+import type { Taken } from './unit.ts';
+
+const usualBytes = 256;
+const labelBytes = 64;
+const numberBytes = 6;
+
+export function encodeLabel(number: number, { storageKey }: Place): Buffer {
+  return new ByteWriter(labelBytes).u48(number).text(storageKey).done();
+}
+
+export function decodeLabel(label: Buffer): { readonly number: number; readonly place: Place } {
+  const reader = new ByteReader('the label of a parcel', label);
+  return { number: reader.u48(), place: readPlace(reader) };
+}
+
+export function encodeDelivered(numbers: readonly number[]): Buffer {
+  const writer = new ByteWriter(numberBytes * numbers.length);
+  for (const number of numbers) writer.u48(number);
+  return writer.done();
+}
+
+export function decodeDelivered(body: Buffer): readonly number[] {
+  const reader = new ByteReader('delivered parcels', body);
+  const numbers: number[] = [];
+  while (!reader.isAtEnd) numbers.push(reader.u48());
+  return numbers;
+}
+
+/** What a unit has taken, under its number. */
+export interface NumberedTaken {
+  readonly number: number;
+  readonly taken: readonly Taken[];
+}
+
+/** The message that brings these parcels with a commit. */
+export function commitWith(
+  parcels: readonly NumberedTaken[],
+  commit: Buffer,
+): { readonly kind: number; readonly body: Buffer } {
+  if (parcels.length === 0) return { kind: unitKinds.commit, body: commit };
+  const areSeveral = parcels.length > 1;
+  const writer = new ByteWriter(usualBytes);
+  if (areSeveral) writer.varint(parcels.length);
+  for (const { number, taken } of parcels) writer.u48(number).text(encodeTaken(taken));
+  const kind = areSeveral ? unitKinds.commitParcels : unitKinds.commitTaken;
+  return { kind, body: writer.bytes(commit).done() };
+}
+
+export function encodeTaken(taken: readonly Taken[]): Buffer {
+  const writer = new ByteWriter(usualBytes);
+  for (const { place, kind, elements } of taken) {
+    writer.text(place.storageKey).byte(elementKinds[kind]).varint(elements.length);
+    for (const { name, value } of elements) writer.text(fromMapKey(name)).text(fromMapKey(value));
+  }
+  return writer.done();
+}
+
+/** `commit` is a view of `body`. */
+export function decodeCommitWith(
+  kind: number,
+  body: Buffer,
+): { readonly parcels: readonly NumberedTaken[]; readonly commit: Buffer } {
+  const reader = new ByteReader('a commit of what was taken', body);
+  const count = kind === unitKinds.commitParcels ? reader.varint() : 1;
+  reader.need(count);
+  const parcels = Array.from({ length: count }, () => ({
+    number: reader.u48(),
+    taken: decodeTaken(reader.bytes(reader.varint())),
+  }));
+  return { parcels, commit: reader.rest() };
+}
+
+export function decodeTaken(bytes: Buffer): readonly Taken[] {
+  const reader = new ByteReader('what was taken', bytes);
+  const text = (): string => mapKey(reader.bytes(reader.varint()));
+  const all: Taken[] = [];
+  while (!reader.isAtEnd) {
+    const place = readPlace(reader);
+    const kind = elementKindOf(reader.byte());
+    if (kind === undefined) throw reader.error('names no kind of elements');
+    const count = reader.varint();
+    reader.need(count);
+    const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));
+    all.push({ place, kind, elements });
+  }
+  return all;
+}

@@ -1,0 +1,197 @@
+/**
+ * What a unit of work over a ring decides on: what a quorum holds of its keys, together with what
+ * this node holds by the time of the decision.
+ */
+import { NotCoordinator, StoreError } from '../../base/errors.ts';
+import { after, allOf, type Later } from '../../base/later.ts';
+import { flatOf } from '../../base/lists.ts';
+import { merge, type Record } from '../../model/causal/record.ts';
+import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
+import { holdsCollection, showsSame, withoutFlushed } from '../../model/causal/visible.ts';
+import type { Place } from '../../storage/records/place.ts';
+import type { OpenDraft } from '../../storage/replica/draft.ts';
+import { doesWithoutIn, type LookUp } from '../../storage/replica/look-up.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import { readToDecide } from '../coordinator/reads/deciding-reads.ts';
+import type { DigestReads } from '../coordinator/reads/digest-reads.ts';
+import type { ElementReads } from '../coordinator/reads/element-reads.ts';
+import type { ReadParts } from '../coordinator/reads/quorum-read.ts';
+import { mend } from '../coordinator/writes/record-trade.ts';
+import type { Loan } from './loans.ts';
+import type { Life } from './unit-commits.ts';
+import { late } from './unit-deadline.ts';
+
+/** What a unit asks other owners. */
+export interface QuorumReads {
+  readonly records: DigestReads;
+  readonly elements: ElementReads;
+}
+
+/** Keys that are read at a time: more would keep this node and others from all else. */
+const readsMax = 500;
+
+/** How the keys of a unit are read. */
+export interface Terms {
+  /** How many answers are enough for a key. */
+  readonly rOf: (place: Place) => number;
+  readonly looksUp: LookUp | undefined;
+  readonly usesSummaries: boolean;
+  readonly loan: Loan;
+  readonly life: Life;
+}
+
+type QuorumParts = ReadParts &
+  Pick<Parts, 'damage' | 'expiries' | 'lastMessages' | 'store' | 'succession' | 'terms'>;
+
+export class QuorumDrafts {
+  readonly #parts: QuorumParts;
+  readonly #reads: QuorumReads;
+
+  constructor(parts: QuorumParts, reads: QuorumReads) {
+    this.#parts = parts;
+    this.#reads = reads;
+  }
+
+  /**
+   * As `Drafts.together`, on what a quorum holds of the keys; undefined: the loan has ended before,
+   * or what was read does not count any more. `known`: hands out these keys alone.
+   */
+  async together<A>(
+    places: readonly Place[],
+    terms: Terms,
+    turn: (nowMs: number, known: OpenDraft, open: OpenDraft) => A,
+  ): Promise<{ readonly answer: A } | undefined> {
+    const { replica, system, expiries, succession } = this.#parts;
+    const { looksUp, usesSummaries, loan, life } = terms;
+    const { flushed } = replica;
+    const { epoch } = replica.actors;
+    const beganMs = system.clock.monotonicMs();
+    const known = await this.#read(places, terms);
+    const nowMs = await expiries.settled(flatOf(known.values(), ({ siblings }) => siblings));
+    // A flush came in between: what was read is gone.
+    if (replica.flushed !== flushed) return this.together(places, terms, turn);
+    const decideOn = (open: OpenDraft) => {
+      if (!life.isOver.pending) throw late();
+      if (!loan.isInForce()) return undefined;
+      // Others may have decided on this node's own keys meanwhile.
+      if (succession.hasCeasedSince(beganMs)) return undefined;
+      // Rows have proved corrupt while they were loaded: other owners have to give them back.
+      if (replica.actors.epoch !== epoch) return undefined;
+      const openKnown: OpenDraft = (place, flushedBy = 0) => {
+        const record = known.get(place.id);
+        const isKnown = place.isElement || record !== undefined;
+        const draft = isKnown ? open(place, flushedBy) : undefined;
+        if (draft !== undefined && record !== undefined) {
+          // A unit before this one, in the same turn, may have emptied the database.
+          const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
+          const left = withoutFlushed(replica.forgotten.takeOut(place, record), stamp);
+          const whole = merge(draft.record, left);
+          draft.learn(whole, showsSame(whole, record));
+        }
+        return draft;
+      };
+      const answer = turn(nowMs, openKnown, open);
+      return { answer };
+    };
+    const doesWithout = looksUp && doesWithoutIn(known, looksUp);
+    const decide = () =>
+      replica.drafts.together(places, nowMs, decideOn, { doesWithout, usesSummaries });
+    try {
+      const decided = await decide();
+      if (decided !== undefined) return decided;
+    } catch (error) {
+      // The row of an element may prove corrupt only now, when it is looked up.
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      const elements = places.filter(({ isElement }) => isElement);
+      const mended = await Promise.all(elements.map((place) => this.#mendIfCorrupt(place)));
+      if (!mended.includes(true)) throw error;
+      return undefined;
+    }
+    // With thousands of keys this node may have been too busy to renew the loan.
+    await loan.renew();
+    return decide();
+  }
+
+  /** What a quorum holds of these keys, by their ids. */
+  async #read(
+    places: readonly Place[],
+    { rOf, loan, life }: Terms,
+  ): Promise<ReadonlyMap<string, Record>> {
+    const known = new Map<string, Record>();
+    const readOne = (place: Place): Later<unknown> => {
+      if (place.isElement) return this.#mendIfCorrupt(place);
+      const enough = rOf(place);
+      const read = (most: number): Promise<Record> =>
+        this.#known(place, { most, enough }, loan.lenderOf(place));
+      const record = readToDecide(this.#parts, place, enough, read);
+      return after(record, (held) => known.set(place.id, held));
+    };
+    for (let at = 0; at < places.length && life.isOver.pending; at += readsMax) {
+      const done = allOf(places.slice(at, at + readsMax), readOne);
+      // Others want the keys, whatever has become of a read.
+      life.isOver.tell(done);
+      await done;
+    }
+    if (!life.isOver.pending) throw late();
+    return known;
+  }
+
+  /**
+   * What a quorum holds of a key, and the member that has lent it; all that they hold of its
+   * elements is here by then.
+   */
+  async #known(
+    place: Place,
+    { most: r, enough }: { readonly most: number; readonly enough: number },
+    lender: number | undefined,
+  ): Promise<Record> {
+    const { replica } = this.#parts;
+    const { records, elements } = this.#reads;
+    const isHere = replica.elements.shows(place);
+    if (isHere && (await elements.confirm(place, r, lender, enough))) {
+      const row = replica.glance(place);
+      if (row !== undefined) return replica.held(place, row).copy();
+    }
+    const record = await records.readRecord(place, r, lender);
+    if (this.#isBehind(place, record)) await this.#takeOver(place, record);
+    const asksNow = !isHere && (holdsCollection(record) || (await this.#hasElements(place)));
+    if (asksNow) await elements.confirm(place, r, lender, enough);
+    elements.hasRead(place);
+    return record;
+  }
+
+  #mendIfCorrupt(element: Place): Later<unknown> {
+    const isCorrupt = this.#parts.store.corruptRow(element.storageKey).length > 0;
+    return isCorrupt ? mend(this.#parts, element) : undefined;
+  }
+
+  async #takeOver(place: Place, record: Record): Promise<void> {
+    try {
+      await this.#parts.replica.absorb(place, record);
+    } catch (error) {
+      // This node cannot keep what others hold, so another owner has to decide.
+      throw error instanceof StoreError ? new NotCoordinator() : error;
+    }
+  }
+
+  /** Whether any live here below a key that shows none: other owners may have removed them. */
+  #hasElements(place: Place): Later<boolean> {
+    const { replica, system } = this.#parts;
+    const areThere = (): boolean => replica.elements.collections.countOf(place) > 0;
+    if (!replica.rows.mayHoldElements(place)) return areThere();
+    return replica.drafts.together([place], system.clock.wallMs(), areThere);
+  }
+
+  /**
+   * Whether this node's row of a key with elements lacks anything of the record. That row says
+   * which elements and crates count. A read does not always repair it: not at an owner that is
+   * still filling itself, nor where it shows the same write.
+   */
+  #isBehind(place: Place, record: Record): boolean {
+    const { replica } = this.#parts;
+    if (!holdsCollection(record) && !replica.rows.mayHoldElements(place)) return false;
+    const row = replica.glance(place);
+    const own = row === undefined ? nothingSeen : replica.held(place, row).vv;
+    return !record.vv.every((dot) => covered(own, dot));
+  }
+}

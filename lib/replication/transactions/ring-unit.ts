@@ -1,0 +1,273 @@
+import { hasCode, NotCoordinator } from '../../base/errors.ts';
+import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import type { Stamp, VersionVector } from '../../model/causal/record.ts';
+import type { Locator, Place } from '../../storage/records/place.ts';
+import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import { newestOfRing } from '../coordinator/ring-flush.ts';
+import type { Owners } from './emptied-keys.ts';
+import type { Loan } from './loans.ts';
+import type { Turn } from './slot-turns.ts';
+import type { Parcel, Recipient, Unit, UnitNeeds } from './unit.ts';
+import { awaitsNewcomers, type CommitParts, type Life, type UnitCommits } from './unit-commits.ts';
+import { late, type Timed, UnitDeadline } from './unit-deadline.ts';
+import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
+import type { UnitView } from './unit-view.ts';
+import type { VoidRuns } from './void-runs.ts';
+
+export type UnitParts = CommitParts & Pick<Parts, 'locator' | 'longWaits' | 'underWay'>;
+
+/** What the units of one node share. */
+export interface UnitSurroundings {
+  readonly parts: UnitParts;
+  readonly outside: Coordinator;
+  readonly owners: Owners;
+  readonly commits: UnitCommits;
+  /** It runs when its keys are borrowed and read. */
+  join(waiting: Waiting): void;
+}
+
+/** What a unit decides on. */
+export interface Basis {
+  readonly atMs: number;
+  readonly voids: VoidRuns;
+  readonly loan: Loan;
+}
+
+/** A run of a unit that waits for its turn. */
+export interface Waiting extends Turn {
+  /** By the monotonic clock. */
+  readonly sinceMs: number;
+  readonly places: readonly Place[];
+  /** The keys by which this node was chosen. */
+  readonly known: readonly Place[];
+  readonly needs: UnitNeeds;
+  readonly life: Life;
+  /** See `UnitGround`. */
+  readonly usesSummaries: boolean;
+  /** A read that it shared with others has failed. */
+  isAlone: boolean;
+  run(basis: Basis): void;
+}
+
+/**
+ * This node has stood still since the unit came: another one may have run it by now, and later
+ * writes may have come.
+ */
+const heldUp = new NotCoordinator();
+
+export class RingUnit<T> implements Life, Timed, UnitGround {
+  readonly answer = new Deferred<T>();
+  readonly isOver = new Deferred<void>();
+  readonly sinceMs: number;
+  readonly needs: UnitNeeds;
+  readonly places: readonly Place[];
+  readonly deadline: UnitDeadline;
+  delivery: Life['delivery'];
+  parcel: Parcel | undefined;
+  readonly limits: UpdateLimits;
+  nowMs = 0;
+  usesSummaries = true;
+  readonly #around: UnitSurroundings;
+  readonly #parts: UnitParts;
+  readonly #body: (unit: Unit) => T;
+  readonly #elsewhere: (() => Later<T>) | undefined;
+  /** Of its last run. */
+  #basis: Basis | undefined;
+  #hasJoined = false;
+  #isHeldUp = false;
+
+  /** See `Units.run`. */
+  constructor(
+    around: UnitSurroundings,
+    needs: UnitNeeds,
+    body: (unit: Unit) => T,
+    elsewhere: (() => Later<T>) | undefined,
+  ) {
+    const { parts } = around;
+    this.#around = around;
+    this.#parts = parts;
+    this.#body = body;
+    this.#elsewhere = elsewhere;
+    this.needs = needs;
+    this.limits = parts.settings().limits;
+    // The keys are borrowed, and the unit may begin again later.
+    this.places = needs.keys.map(({ db, key }) => parts.locator.locate(db, key));
+    this.sinceMs = parts.system.clock.monotonicMs();
+    this.deadline = new UnitDeadline(parts, this);
+  }
+
+  get recipient(): Recipient | undefined {
+    return this.needs.recipient;
+  }
+
+  get outside(): Coordinator {
+    return this.#around.outside;
+  }
+
+  get owners(): Owners {
+    return this.#around.owners;
+  }
+
+  get locator(): Locator {
+    return this.#parts.locator;
+  }
+
+  begin(): void {
+    const { clock } = this.#parts.system;
+    const beganMs = clock.monotonicMs();
+    this.nowMs = clock.wallMs();
+    this.#basis = undefined;
+    this.#hasJoined = false;
+    outcomeOf(
+      () => new UnitRun(this, this.places, this.#body).start(),
+      (value) => this.#settle(value, beganMs),
+      (error) => this.#fail(error),
+    );
+  }
+
+  #settle(value: T, beganMs: number): void {
+    this.#parts.longWaits.noteAll('quorum', beganMs, () => this.places.map(({ slot }) => slot));
+    this.deadline.cancel();
+    if (this.answer.pending && this.parcel !== undefined) this.recipient?.expects(this.parcel);
+    this.answer.settle(value);
+  }
+
+  #fail(error: unknown): void {
+    const { answer } = this;
+    if (error === awaitsNewcomers && answer.pending) {
+      this.#parts.ring.nextChange().listen(() => this.begin(), nothing);
+      return;
+    }
+    this.deadline.cancel();
+    const isRefused = hasCode(error, 'not-coordinator');
+    const isForOthers = isRefused && error !== heldUp;
+    if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.fail(error);
+    else answer.follow(this.#elsewhere);
+  }
+
+  isLoading(): boolean {
+    const { collections } = this.#parts.replica.elements;
+    return (
+      this.delivery === undefined && this.places.some((place) => collections.isBeingRead(place))
+    );
+  }
+
+  timeOut(): void {
+    this.isOver.settle();
+    this.answer.fail(this.delivery?.uncertainty ?? late());
+  }
+
+  together<A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> {
+    const sinceMs = this.#parts.system.clock.monotonicMs();
+    const waiting = new WaitingRun(this, needed, turn, sinceMs, this.#hasJoined);
+    this.#hasJoined = true;
+    this.#around.join(waiting);
+    return waiting.answer;
+  }
+
+  /** It has its turn. */
+  standOn(basis: Basis): void {
+    this.#basis = basis;
+    this.nowMs = basis.atMs;
+    this.#isHeldUp = this.#parts.succession.stoodStillSince(this.sinceMs);
+  }
+
+  commit(outcome: Outcome): Later<void> {
+    const { decisions, underWay } = this.#parts;
+    // A peer sends refused writes again, and a read behind them must not be answered before.
+    const isForPeer = this.recipient?.isElsewhere === true;
+    const changes = outcome.changed.length + outcome.flushes.size;
+    if (this.#isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
+    this.deadline.renew(outcome.changed.length);
+    const terms = { loan: this.#basis?.loan.id ?? 0, needs: this.needs, life: this };
+    return decisions.watch(underWay.watch(this.#around.commits.commit(outcome, terms)));
+  }
+
+  guess(place: Place): Draft {
+    return this.#basis?.voids.guess(place) ?? this.#parts.replica.drafts.guess(place, this.nowMs);
+  }
+
+  keepVoid(view: UnitView): void {
+    this.#basis?.voids.keep(view);
+  }
+
+  awaits(answers: Later<void>, keyCount: number): void {
+    this.deadline.awaits(answers, keyCount);
+  }
+
+  mayLoad({ slot }: Place): boolean {
+    return this.#parts.ring.isOwner(slot);
+  }
+
+  goesOn(steps?: number): void {
+    this.#parts.succession.goesOn(steps);
+  }
+
+  withoutForgotten(place: Place, context: VersionVector): VersionVector {
+    return this.#parts.replica.forgotten.takeOutOfContext(place, context);
+  }
+
+  /** Above what has been written since the others were asked, as far as the unit has read it. */
+  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp {
+    const { replica, system, newestStamp } = this.#parts;
+    const newest = unit.once(() => newestOfRing(this.#parts, dbs));
+    const { clock } = replica.issuers;
+    for (const { vv } of read) replica.peerStamps.observe(vv);
+    clock.lift(Math.max(newest, newestStamp()));
+    return clock.tick(system.clock.wallMs());
+  }
+}
+
+class WaitingRun<T, A> implements Waiting {
+  readonly answer = new Deferred<A>();
+  readonly life: RingUnit<T>;
+  readonly places: readonly Place[];
+  readonly slots: readonly number[];
+  readonly sinceMs: number;
+  readonly isAgain: boolean;
+  isAlone = false;
+  readonly #turn: (open: OpenDraft) => A;
+
+  constructor(
+    life: RingUnit<T>,
+    places: readonly Place[],
+    turn: (open: OpenDraft) => A,
+    sinceMs: number,
+    isAgain: boolean,
+  ) {
+    this.life = life;
+    this.places = places;
+    this.slots = places.map(({ slot }) => slot);
+    this.#turn = turn;
+    this.sinceMs = sinceMs;
+    this.isAgain = isAgain;
+  }
+
+  get known(): readonly Place[] {
+    return this.life.places;
+  }
+
+  get needs(): UnitNeeds {
+    return this.life.needs;
+  }
+
+  get usesSummaries(): boolean {
+    return this.life.usesSummaries;
+  }
+
+  run(basis: Basis): void {
+    this.life.standOn(basis);
+    this.answer.follow(() => this.#turn(basis.voids.open));
+  }
+
+  advance(): void {
+    this.life.deadline.advance();
+  }
+
+  fail(error: unknown): void {
+    this.answer.fail(error);
+  }
+}

@@ -1,0 +1,245 @@
+/**
+ * Units of work over a ring. A unit runs at a node that owns all its keys (`unit-routes.ts`). It
+ * borrows the keys from their first owners, reads a quorum, decides in one turn, and gives them
+ * back.
+ */
+import { NotCoordinator, RedisError } from '../../base/errors.ts';
+import { Deferred, type Later } from '../../base/later.ts';
+import { flatOf } from '../../base/lists.ts';
+import { pause } from '../../base/runtime/ports.ts';
+import type { Place } from '../../storage/records/place.ts';
+import { lookUpOfAll } from '../../storage/replica/look-up.ts';
+import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { Owners } from './emptied-keys.ts';
+import { Borrower, type Loan, type LoanPorts } from './loans.ts';
+import type { Parcels } from './parcels.ts';
+import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
+import {
+  type Basis,
+  RingUnit,
+  type UnitParts,
+  type UnitSurroundings,
+  type Waiting,
+} from './ring-unit.ts';
+import { type Claim, SlotTurns } from './slot-turns.ts';
+import { answersFor } from './stand-ins.ts';
+import type { Key, Unit, UnitNeeds, Units } from './unit.ts';
+import { type Life, UnitCommits } from './unit-commits.ts';
+import { late } from './unit-deadline.ts';
+import { haveCommonOwner, nodeForUnit } from './unit-routes.ts';
+import { VoidRuns } from './void-runs.ts';
+
+const apart =
+  'CROSSSLOT no node owns all keys of this transaction or script: ' +
+  'give them one {hash tag} in their names';
+
+/** A loan that counts as under way until it is given back. */
+interface Borrowed {
+  readonly loan: Loan;
+  giveBack(): void;
+}
+
+/** The wait before a lender that has refused is asked again. */
+const askAgainMs = 20;
+
+/**
+ * How long units run one after another before others have their turn: longer where it has taken
+ * long to get the keys, as on a busy machine, or most of the time would go into that.
+ */
+const turnMs = 10;
+const turnMsMax = 100;
+const turnShare = 0.25;
+/** Units that share a read. More would be prepared for it again and again, until their turn. */
+const sharersMax = 300;
+
+export interface UnitPorts extends LoanPorts {
+  readonly parcels: Pick<Parcels, 'pack'>;
+}
+
+export class RingUnits implements Units {
+  readonly #parts: UnitParts;
+  readonly #drafts: QuorumDrafts;
+  readonly #borrower: Borrower;
+  readonly #commits: UnitCommits;
+  readonly #around: UnitSurroundings;
+  readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serveSome(waiting, has));
+
+  constructor(parts: UnitParts, reads: QuorumReads, outside: Coordinator, ports: UnitPorts) {
+    this.#parts = parts;
+    this.#commits = new UnitCommits(parts, ports.parcels);
+    this.#drafts = new QuorumDrafts(parts, reads);
+    const join = (waiting: Waiting): void => this.#turns.join(waiting);
+    this.#around = { parts, outside, owners: ownersIn(parts), commits: this.#commits, join };
+    this.#borrower = new Borrower(parts, ports);
+  }
+
+  nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator {
+    return nodeForUnit(this.#parts, db, keys, target);
+  }
+
+  haveCommonOwner(keys: readonly Key[]): boolean {
+    return haveCommonOwner(this.#parts, keys);
+  }
+
+  mayRunHere(db: number, keys: readonly Buffer[]): boolean {
+    const { ring, locator } = this.#parts;
+    return ring.allCan('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot));
+  }
+
+  run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T> {
+    const unit = new RingUnit(this.#around, needs, body, elsewhere);
+    unit.begin();
+    return unit.answer;
+  }
+
+  /** Those that may share a read run together, up to `sharersMax`; the others one by one. */
+  #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
+    const endAt = all.findIndex(({ isAlone }, at) => isAlone || at === sharersMax);
+    if (endAt < 0) return this.#serve(all, has);
+    const some = all.slice(0, Math.max(1, endAt));
+    const failed = (error: unknown): readonly Waiting[] => {
+      for (const one of some) one.fail(error);
+      return [];
+    };
+    const left = this.#serve(some, has).catch(failed);
+    return left.then((first) => [...first, ...all.slice(some.length)]);
+  }
+
+  /** Runs units together, on what a quorum holds of all their keys. */
+  async #serve(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
+    const waiting = all.filter((one) => this.#ownsKeysOf(one));
+    if (waiting.length === 0) return [];
+    const { longWaits, system } = this.#parts;
+    const { clock } = system;
+    const life = lifeOfAll(waiting);
+    const places = placesOf(waiting);
+    const beganMs = clock.monotonicMs();
+    const { loan, giveBack } = await this.#take(places, life);
+    has(places.map(({ slot }) => slot));
+    for (const one of waiting) longWaits.noteAll('queue', one.sinceMs, () => one.slots);
+    try {
+      // Only from the loan on does this node keep the rows of keys that get other owners.
+      if (!this.#owns(places)) return waiting;
+      const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
+      const usesSummaries = waiting.every((one) => one.usesSummaries);
+      const terms = { rOf: answersFor(this.#parts, waiting), looksUp, usesSummaries, loan, life };
+      const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
+        const voids = new VoidRuns(open, known);
+        const nowMs = clock.monotonicMs();
+        const usedMs = Math.max(turnMs, (nowMs - beganMs) * turnShare);
+        const endAtMs = nowMs + Math.min(usedMs, turnMsMax);
+        const basis = { atMs, voids, loan };
+        const count = this.#commits.inTurn(() => this.#runUntil(endAtMs, waiting, basis));
+        voids.revert();
+        return count;
+      });
+      return waiting.slice(served?.answer ?? 0);
+    } catch (error) {
+      if (waiting.length === 1 || !(error instanceof RedisError)) throw error;
+      // None has run, and the key that cannot be read may be that of one of them alone.
+      for (const one of waiting) one.isAlone = true;
+      return waiting;
+    } finally {
+      giveBack();
+    }
+  }
+
+  /** Runs the first of these units, at least one; answers how many. */
+  #runUntil(endAtMs: number, waiting: readonly Waiting[], basis: Basis): number {
+    const { clock } = this.#parts.system;
+    let count = 0;
+    for (const one of waiting) {
+      if (count > 0 && clock.monotonicMs() > endAtMs) break;
+      count += 1;
+      if (one.life.isOver.pending) one.run(basis);
+      else one.fail(late());
+    }
+    return count;
+  }
+
+  /**
+   * Fails a unit that needs keys of other nodes; those that wait with it go on. If its keys have
+   * got other owners while it waited, one of those runs it.
+   */
+  #ownsKeysOf(waiting: Waiting): boolean {
+    if (this.#owns(waiting.places)) return true;
+    waiting.fail(this.#owns(waiting.known) ? new RedisError(apart) : new NotCoordinator());
+    return false;
+  }
+
+  #owns(places: readonly Place[]): boolean {
+    return places.every(({ slot }) => this.#parts.ring.isOwner(slot));
+  }
+
+  /**
+   * Nothing has happened yet: if a lender dies or does not coordinate yet, it or the next is asked.
+   * Only what goes by the lenders of its beginning is under way: a member that takes over waits for
+   * that, and lends nothing meanwhile.
+   */
+  async #take(places: readonly Place[], life: Life): Promise<Borrowed> {
+    const { ring, system, underWay, decisions } = this.#parts;
+    while (life.isOver.pending) {
+      // While a layout has just been given up, two nodes may take themselves for the first owner.
+      if (ring.isDisputed) {
+        await Promise.race([ring.nextChange(), life.isOver]);
+        continue;
+      }
+      const borrowing = underWay.begin();
+      const { oldest } = ring;
+      try {
+        const loan = await this.#borrower.take(places);
+        const decision = decisions.begin();
+        const giveBack = (): void => {
+          loan.giveBack();
+          decision.end();
+          borrowing.end();
+        };
+        // By another layout the keys have other lenders.
+        const isOfNow = ring.oldest === oldest && loan.isInForce();
+        if (life.isOver.pending && isOfNow) return { loan, giveBack };
+        giveBack();
+      } catch (error) {
+        borrowing.end();
+        if (!(error instanceof RedisError)) throw error;
+        await pause(system.timers, askAgainMs);
+      }
+    }
+    throw late();
+  }
+}
+
+function ownersIn({ replica, ring, settings }: UnitParts): Owners {
+  return {
+    ownActor: () => replica.actors.epoch,
+    areThere: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
+    doOverlap: ({ db, slot }) => {
+      const { r, w } = settings().quorum(db);
+      return r + w > ring.ownersOf(slot).length;
+    },
+    reconcile: (place) => replica.elements.noteDoubtful(place),
+  };
+}
+
+/** All keys of these units, each once. */
+function placesOf(waiting: readonly Waiting[]): readonly Place[] {
+  const only = waiting.length === 1 ? waiting[0] : undefined;
+  if (only !== undefined && only.places.length < 2) return only.places;
+  const places = flatOf(waiting, (one) => one.places);
+  return [...new Map(places.map((place) => [place.id, place])).values()];
+}
+
+/** What units that run together share; it is over when the time of all of them is. */
+function lifeOfAll(waiting: readonly Waiting[]): Life {
+  const only = waiting.length === 1 ? waiting[0] : undefined;
+  if (only !== undefined) return only.life;
+  const isOver = new Deferred<void>();
+  let left = waiting.length;
+  const end = (): void => {
+    left -= 1;
+    if (left === 0) isOver.settle();
+  };
+  const listener = { onValue: end, onError: end };
+  for (const { life } of waiting) life.isOver.tell(listener);
+  const sinceMs = Math.min(...waiting.map(({ life }) => life.sinceMs));
+  return { sinceMs, isOver, delivery: undefined, recipient: undefined };
+}

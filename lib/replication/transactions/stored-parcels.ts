@@ -1,0 +1,105 @@
+/**
+ * Parcels (parcels.ts) in the storage. One that this node has packed is written ahead of the
+ * removal of its elements, so no crash leaves the removal without it.
+ *
+ *   u8 version (1) | number u48 | stamp | what was taken (parcel-messages.ts)
+ *
+ * The keys of the rows are used again, so that a busy queue leaves the engine few deleted ones.
+ */
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
+import { nothing } from '../../base/later.ts';
+import type { Stamp } from '../../model/causal/record.ts';
+import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
+import { sealFact } from '../../storage/engine/meta.ts';
+import { bodyEnd, bodyStart, isSound } from '../../storage/engine/row.ts';
+import type { Put } from '../../storage/engine/storage.ts';
+import { pagesOf } from '../../storage/replica/rows/row-pages.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.ts';
+
+export interface StoredParcel extends NumberedTaken {
+  /** No lower than those of its elements. */
+  readonly stamp: Stamp;
+}
+
+const version = 1;
+const usualBytes = 256;
+const pageRows = 1000;
+/** A storage that fails takes no removal either. */
+const unheeded = { settle: nothing, fail: nothing };
+
+export class StoredParcels {
+  readonly #parts: Pick<Parts, 'store' | 'system'>;
+  /** The key of the row of each parcel, by its number. */
+  readonly #keys = new Map<number, Buffer>();
+  readonly #freeKeys: Buffer[] = [];
+  #keyCount = 0;
+
+  constructor(parts: Pick<Parts, 'store' | 'system'>) {
+    this.#parts = parts;
+  }
+
+  /** What the last process has left; call it once, before anything is added. */
+  async read(): Promise<readonly StoredParcel[]> {
+    const { store, system } = this.#parts;
+    const parcels: StoredParcel[] = [];
+    try {
+      for await (const { rows } of pagesOf(store, familyRange('parcel'), pageRows)) {
+        for (const row of rows) parcels.push(...this.#take(row));
+      }
+    } catch (error) {
+      if (!(error instanceof StoreError) || error.code === 'format') throw error;
+      system.log.warning(unreadable, { error: error.message });
+    }
+    return parcels;
+  }
+
+  add({ number, stamp, taken }: StoredParcel): void {
+    if (this.#keys.has(number)) return;
+    const { store, system } = this.#parts;
+    const key = this.#freeKeys.pop() ?? numbered(families.parcel, this.#keyCount++, emptyBytes);
+    const head = new ByteWriter(usualBytes).byte(version).u48(number).stamp(stamp);
+    const body = head.bytes(encodeTaken(taken)).done();
+    this.#keys.set(number, key);
+    store.writeFor(unheeded, [sealFact(key, body, system.hashes.crc32)], []);
+  }
+
+  /** False: it is not here. */
+  remove(number: number): boolean {
+    const key = this.#keys.get(number);
+    if (key === undefined) return false;
+    this.#keys.delete(number);
+    this.#freeKeys.push(key);
+    this.#delete(key);
+    return true;
+  }
+
+  #delete(key: Buffer): void {
+    this.#parts.store.writeFor(unheeded, [{ key, row: undefined, previous: undefined }], []);
+  }
+
+  #take({ key, value }: Put): readonly StoredParcel[] {
+    const { hashes, log } = this.#parts.system;
+    if (!isSound(key, value, hashes.crc32)) {
+      log.warning(unreadable, { error: 'a row fails its checksum' });
+      this.#delete(Buffer.from(key));
+      return [];
+    }
+    const parcel = decodeParcel(Buffer.from(value.subarray(bodyStart, bodyEnd(value))));
+    this.#keys.set(parcel.number, Buffer.from(key));
+    this.#keyCount = key.readUIntBE(1, 6) + 1;
+    return [parcel];
+  }
+}
+
+const unreadable = 'elements that were on their way to clients cannot be read';
+
+function decodeParcel(body: Buffer): StoredParcel {
+  const reader = new ByteReader('a stored parcel', body);
+  const found = reader.byte();
+  if (found !== version) throw new StoreError('format', `parcel format ${found}`);
+  return { number: reader.u48(), stamp: reader.stamp(), taken: decodeTaken(reader.rest()) };
+}

@@ -1,0 +1,274 @@
+/**
+ * What units of a ring have decided, on its way: into the storage of this node, and to all owners
+ * of the keys. Readers wait until W nodes hold what they are shown.
+ */
+import { RedisError } from '../../base/errors.ts';
+import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { foundOf } from '../../base/lists.ts';
+import { longMin } from '../../base/long-turns.ts';
+import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
+import { isSameSet } from '../../model/ring/preference-list.ts';
+import type { Waiter } from '../../storage/engine/write-batch.ts';
+import { keyIdOf, type Place } from '../../storage/records/place.ts';
+import type { Draft } from '../../storage/replica/draft.ts';
+import { writeHead } from '../coordinator/common/heads.ts';
+import type { Parts } from '../coordinator/common/parts.ts';
+import { RingWaits } from '../coordinator/common/ring-waits.ts';
+import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
+import { sendFlush } from '../coordinator/ring-flush.ts';
+import { Replication } from '../coordinator/writes/replication.ts';
+import type { WriteParts } from '../coordinator/writes/write-plan.ts';
+import type { Parcels } from './parcels.ts';
+import { mayBeHinted } from './stand-ins.ts';
+import type { Parcel, Recipient, UnitNeeds } from './unit.ts';
+import { late } from './unit-deadline.ts';
+import { UnitDelivery } from './unit-delivery.ts';
+import type { Outcome } from './unit-run.ts';
+
+/** One unit until its client is answered. */
+export interface Life {
+  /** When it came, by the monotonic clock. */
+  readonly sinceMs: number;
+  /** Settles when the time is over: what has not been sent by then never will be. */
+  readonly isOver: Deferred<void>;
+  delivery: { readonly uncertainty: RedisError } | undefined;
+  readonly recipient: Recipient | undefined;
+  /** What it has taken for its client. */
+  parcel?: Parcel | undefined;
+}
+
+export type CommitParts = WriteParts & Pick<Parts, 'newestStamp' | 'store'>;
+
+interface CommitTerms {
+  readonly loan: number;
+  readonly needs: UnitNeeds;
+  readonly life: Life;
+}
+
+/** A write that the unit was shown and that W nodes may not hold yet. */
+interface Unheld {
+  readonly draft: Draft;
+  /** Its record. */
+  readonly bytes: Buffer;
+}
+
+/** W nodes cannot hold the unit until a node that has just been let in has come up. */
+export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
+
+const overtaken = 'UNCERTAIN this node stood still: later writes may have overtaken this one';
+
+export class UnitCommits {
+  readonly #parts: CommitParts;
+  readonly #waits: RingWaits;
+  readonly #parcels: Pick<Parcels, 'pack'>;
+  /** What was written to elements last, by the id of their key, while it is under way. */
+  readonly #deliveries = new Map<string, Deferred<void>>();
+  /** The delivery that later units of this turn may join. */
+  #unsent: UnitDelivery | undefined;
+
+  constructor(parts: CommitParts, parcels: Pick<Parcels, 'pack'>) {
+    this.#parts = parts;
+    this.#waits = new RingWaits(parts);
+    this.#parcels = parcels;
+  }
+
+  /** Runs a turn in which units decide and commit; what they have written is sent by its end. */
+  inTurn<T>(turn: () => T): T {
+    try {
+      return turn();
+    } finally {
+      this.#send();
+    }
+  }
+
+  /** Call it before any other message about records, which must not overtake the units before. */
+  #send(): void {
+    const unsent = this.#unsent;
+    this.#unsent = undefined;
+    unsent?.start();
+  }
+
+  /** Call it inside `inTurn`. Settles once no reader is shown less than the client. */
+  commit(outcome: Outcome, terms: CommitTerms): Later<void> {
+    const { changed, drafts, flushes } = outcome;
+    // In bytes of their own: what is stored now may take the place of the rows that were read.
+    const unheld = drafts
+      .filter(({ showsUnheld }) => showsUnheld)
+      .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
+    const [first] = changed;
+    this.#refuseUnlessPossible(changed, terms.needs);
+    this.#parts.replica.drafts.requireSpaceFor(changed);
+    const write = () => ({
+      flushed: this.#flush(flushes, terms.life),
+      done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
+    });
+    const { flushed, done } = flushes.size === 0 ? write() : this.#parts.store.asOne(write);
+    const held = outcome.comesFirst ? this.#unlessOvertaken(done, terms.life) : done;
+    if (unheld.length + flushed.length === 0) return held;
+    const spread = unheld.map((read) => this.#spread(read));
+    return Promise.all([held, ...flushed, ...spread]).then(nothing);
+  }
+
+  /** A standstill may fall into a decision, or between that and its messages. */
+  #unlessOvertaken(done: Later<void>, { sinceMs }: Life): Later<void> {
+    return after(done, () => {
+      if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(overtaken);
+    });
+  }
+
+  /** Goes ahead of what the unit has written since, to every member. */
+  #flush(flushes: Outcome['flushes'], life: Life): readonly Later<void>[] {
+    if (flushes.size === 0) return [];
+    this.#send();
+    life.delivery = { uncertainty: uncertain(0, this.#parts.ring.active.length) };
+    return [...new Set(flushes.values())].map((stamp) => {
+      const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
+      return sendFlush(this.#parts, { dbs, stamp });
+    });
+  }
+
+  /** Call it while nothing has happened yet. */
+  #refuseUnlessPossible(changed: Outcome['changed'], needs: UnitNeeds): void {
+    const { ring, counts } = this.#parts;
+    let checkedSlot = -1;
+    let isHintable: boolean | undefined;
+    for (const { place } of changed) {
+      if (place.slot === checkedSlot) continue;
+      checkedSlot = place.slot;
+      const owners = ring.ownersOf(place.slot);
+      const wanted = this.#wantedFor(place, needs.w);
+      const needed = Math.min(wanted, owners.length);
+      const reachable = ring.countTaking(owners);
+      if (reachable >= needed && this.#isAtRest(owners)) continue;
+      isHintable ??= mayBeHinted(this.#parts, changed, needs);
+      if (reachable < needed && !isHintable) {
+        counts.writeFailures += 1;
+        throw tooFew(needed, reachable);
+      }
+      if (this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
+    }
+  }
+
+  #wantedFor({ db }: Place, w: number | undefined): number {
+    return w ?? this.#parts.settings().quorum(db).wanted;
+  }
+
+  #isAtRest(owners: readonly number[]): boolean {
+    const { ring } = this.#parts;
+    return ring.layouts.length === 1 && owners.includes(ring.self);
+  }
+
+  /** Sends a record that the unit has read to its owners; settles once W nodes hold it. */
+  #spread(read: Unheld): Later<unknown> {
+    const { ring, replica, settings, undelivered } = this.#parts;
+    const { draft, bytes } = read;
+    const { place } = draft;
+    this.#send();
+    const unit = undelivered.of(place);
+    if (unit !== undefined) {
+      const again = (): Later<unknown> => this.#spread(read);
+      return unit.then(again, again);
+    }
+    const needs = { w: settings().quorum(place.db).wanted, examine: false, ownShare: ring.self };
+    const delivery = Replication.start(this.#parts, place, decodeRecord(bytes), needs);
+    listenTo(replica.drafts.committed([draft]), delivery);
+    return delivery.outcome;
+  }
+
+  /** Here, and on its way to all other owners. */
+  #store(first: Draft, { changed, flushes, taken }: Outcome, terms: CommitTerms): Later<void> {
+    const { loan, needs, life } = terms;
+    const { ring, replica } = this.#parts;
+    const wanted = this.#wantedFor(first.place, needs.w);
+    const records = changed.map(({ place, record }, at) => {
+      if (at >= longMin) this.#parts.succession.goesOn();
+      return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
+    });
+    const owners = ring.ownersOf(first.place.slot);
+    const areTogether = changed.every(({ place: { slot } }) =>
+      isSameSet(ring.ownersOf(slot), owners),
+    );
+    const isTaker = taken.length > 0 && flushes.size === 0;
+    const isParcel = isTaker && life.recipient && ring.allCan('parcels');
+    if (isParcel && this.#comesTooLate(life)) throw late();
+    const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
+    life.parcel = parcel?.sent;
+    if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, terms);
+    const plan = { loan, owners, w: wanted };
+    const share = { records, parcel, mayBeHinted: () => mayBeHinted(this.#parts, changed, needs) };
+    if (this.#unsent?.takes(plan, share) === false) this.#send();
+    const delivery = this.#unsent ?? new UnitDelivery(this.#parts, plan);
+    this.#unsent = delivery;
+    life.delivery = delivery;
+    delivery.add(share);
+    this.#note(changed, delivery.outcome);
+    listenTo(replica.drafts.commit(changed), delivery);
+    return delivery.outcome;
+  }
+
+  /** What has waited for others that long, another node does not hand on to its client. */
+  #comesTooLate({ recipient, sinceMs }: Life): boolean {
+    const { settings, system } = this.#parts;
+    if (recipient?.isElsewhere !== true) return false;
+    return system.clock.monotonicMs() - sinceMs > settings().timeoutMs;
+  }
+
+  /** Readers of a collection wait until what they have seen is held by W nodes. */
+  #note(changed: Outcome['changed'], outcome: Deferred<void>): void {
+    if (changed.length > 1) {
+      const keys = new Set(changed.map(({ place }) => keyIdOf(place)));
+      if (keys.size > 1) this.#parts.undelivered.note(keys, outcome);
+    }
+    for (const { place } of changed) {
+      if (!place.isElement) continue;
+      const id = keyIdOf(place);
+      if (this.#deliveries.get(id) === outcome) continue;
+      this.#deliveries.set(id, outcome);
+      const end = (): void => {
+        if (this.#deliveries.get(id) === outcome) this.#deliveries.delete(id);
+      };
+      outcome.listen(end, end);
+    }
+  }
+
+  #answerable(drafts: Outcome['drafts']): Later<void> {
+    const committed = this.#parts.replica.drafts.committed(drafts);
+    if (this.#deliveries.size === 0) return committed;
+    const open = foundOf(drafts, ({ place }) => this.#deliveries.get(place.id));
+    if (open.length === 0) return committed;
+    const held = open.map((outcome) => outcome.then(undefined, nothing));
+    return Promise.all([committed, ...held]).then(nothing);
+  }
+
+  /**
+   * While the owners change, or where the keys have different ones: record by record. What it has
+   * taken is kept by this node alone, in its storage too.
+   */
+  #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): Later<void> {
+    const { ring, replica } = this.#parts;
+    const { life } = terms;
+    // New owners may not be up yet.
+    const isStrict = ring.layouts.length === 1 && !mayBeHinted(this.#parts, changed, terms.needs);
+    const needs = { w, examine: false, ownShare: ring.self, isStrict };
+    this.#send();
+    const deliveries = changed.map(({ place, record }) =>
+      Replication.start(this.#parts, place, record, needs),
+    );
+    life.delivery = deliveries[0];
+    const outcome = new Deferred<void>();
+    const outcomes = deliveries.map((delivery) => delivery.outcome);
+    outcome.follow(() => Promise.all(outcomes).then(nothing));
+    this.#note(changed, outcome);
+    const stored = replica.drafts.commit(changed);
+    for (const delivery of deliveries) listenTo(stored, delivery);
+    return outcome;
+  }
+}
+
+function listenTo(stored: Later<void>, delivery: Waiter): void {
+  outcomeOf(
+    () => stored,
+    () => delivery.settle(),
+    (error) => delivery.fail(error),
+  );
+}

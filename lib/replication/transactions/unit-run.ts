@@ -1,0 +1,187 @@
+/**
+ * Runs the body of a unit until it has all that it needs: load, run in one turn, commit; where
+ * something was missing, from the start. Nothing is held while it waits.
+ */
+import { RedisError } from '../../base/errors.ts';
+import { after, isLater, type Later, shaped } from '../../base/later.ts';
+import type { Stamp } from '../../model/causal/record.ts';
+import type { Place } from '../../storage/records/place.ts';
+import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { Ground } from './ground.ts';
+import { RunningUnit } from './running-unit.ts';
+import { Steps } from './steps.ts';
+import { NotHere, notHere, type Taken, type Unit } from './unit.ts';
+import type { UnitView } from './unit-view.ts';
+
+/** Where a unit runs: on the data of one node alone, or over a ring. */
+export interface UnitGround extends Ground {
+  /** Any key that can be had at once. Left out: units have to wait for theirs. */
+  readonly openNow?: OpenDraft | undefined;
+  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
+  usesSummaries?: boolean;
+  /** Takes over a void run, whose changes it reverts before this turn is over. */
+  readonly keepVoid?: (view: UnitView) => void;
+  /** Runs `turn` once these keys are in memory; `open` may be asked for any key. */
+  together<T>(places: readonly Place[], turn: (open: OpenDraft) => T): Later<T>;
+  /** False: the key cannot be loaded here, which matters only if the unit really needs it. */
+  readonly mayLoad?: (place: Place) => boolean;
+  /** The unit begins anew after these answers, with so many keys: that takes its own time. */
+  readonly awaits?: (answers: Later<void>, keyCount: number) => void;
+  /** Stores what the unit has done, in the turn of the decision. */
+  commit(outcome: Outcome): Later<void>;
+}
+
+/** What a unit has done, and what it was based on. */
+export interface Outcome {
+  readonly changed: readonly Draft[];
+  readonly drafts: readonly Draft[];
+  readonly flushes: ReadonlyMap<number, Stamp>;
+  /** All that it has done is to take these out for its client. */
+  readonly taken: readonly Taken[];
+  /** See `Unit.mustComeFirst`. */
+  readonly comesFirst: boolean;
+}
+
+const readOnly = {
+  changed: [],
+  flushes: new Map<number, Stamp>(),
+  taken: [],
+  comesFirst: false,
+} as const;
+
+/** Keys of one unit. */
+const keysMax = 1_000_000;
+/** With summaries each element lookup can cost a rerun. After this many, load the collections. */
+const summaryRerunsMax = 8;
+
+/** The result of one run: the answer, or what must be waited for. */
+type Turn<T> = { readonly value: Later<T> } | { readonly lacks: Later<void> };
+
+export class UnitRun<T> {
+  readonly #ground: UnitGround;
+  readonly #body: (unit: Unit) => T;
+  #places: readonly Place[];
+  readonly #steps = new Steps();
+  #reruns = 0;
+
+  constructor(ground: UnitGround, places: readonly Place[], body: (unit: Unit) => T) {
+    this.#ground = ground;
+    this.#body = body;
+    this.#places = unique(places);
+  }
+
+  start(): Later<T> {
+    const { openNow } = this.#ground;
+    const drafts = openNow && this.#openAll(openNow);
+    if (openNow !== undefined && drafts?.length === this.#places.length) {
+      return this.#outcomeOf(this.#run(openNow, drafts));
+    }
+    const turn = this.#ground.together(this.#places, (open) => {
+      return this.#run(open, this.#openAll(open));
+    });
+    return after(turn, (outcome) => this.#outcomeOf(outcome));
+  }
+
+  #outcomeOf(turn: Turn<T>): Later<T> {
+    return 'value' in turn ? turn.value : after(turn.lacks, () => this.start());
+  }
+
+  /** The keys that the unit is known to need, as far as they are there. */
+  #openAll(open: OpenDraft): Draft[] {
+    const drafts = new Array<Draft>(this.#places.length);
+    let count = 0;
+    for (const place of this.#places) {
+      const draft = place.isElement ? undefined : open(place);
+      if (draft !== undefined) drafts[count++] = draft;
+    }
+    return count === drafts.length ? drafts : drafts.slice(0, count);
+  }
+
+  #run(open: OpenDraft, opened: Draft[]): Turn<T> {
+    const unit = new RunningUnit(this.#ground, open, opened, this.#steps);
+    const { view } = unit;
+    try {
+      const value = this.#body(unit);
+      if (unit.isVoid) throw notHere;
+      unit.counts();
+      if (unit.failure !== undefined) throw unit.failure;
+      view.written.check();
+      const { changed, flushes } = view;
+      const isReader = changed.length + flushes.size === 0;
+      const drafts = isReader ? view.allDrafts : view.drafts;
+      const { comesFirst } = unit;
+      const done = this.#ground.commit({ changed, drafts, flushes, taken: view.taken, comesFirst });
+      if (!isLater(done)) {
+        unit.committed();
+        return { value };
+      }
+      if (!isReader && !unit.awaitsCommit) return { value: shaped(done, () => value) };
+      return { value: this.#answerBehind(done, isReader, unit, value) };
+    } catch (error) {
+      // Whatever a void run ends with may come of an answer that was wrong.
+      const isVoid = error instanceof NotHere || unit.isVoid;
+      if (isVoid && this.#ground.keepVoid !== undefined) this.#ground.keepVoid(view);
+      else view.revert(0);
+      if (isVoid) return { lacks: this.#load(unit) };
+      unit.counts();
+      return { value: this.#refused(view.allDrafts, error) };
+    }
+  }
+
+  /** An error tells what was read, so it waits for the same commits as an answer. */
+  #refused(drafts: Outcome['drafts'], error: unknown): Later<T> {
+    const done = this.#ground.commit({ ...readOnly, drafts });
+    const refuse = (): T => {
+      throw error;
+    };
+    return isLater(done) ? done.then(refuse, () => this.start()) : refuse();
+  }
+
+  #answerBehind(
+    done: PromiseLike<void>,
+    isReader: boolean,
+    unit: RunningUnit,
+    value: T,
+  ): PromiseLike<T> {
+    const answer = (): T => {
+      unit.committed();
+      return value;
+    };
+    // If the commit of a row that was read fails, run again: the row never existed.
+    return isReader ? done.then(answer, () => this.start()) : done.then(answer);
+  }
+
+  #load({ view, soundAt, soundRequest }: RunningUnit): Later<void> {
+    const { missing, drafts, needsFullCollections } = view;
+    if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
+    const places = new Map(this.#places.map((place) => [place.id, place]));
+    // A load may push out keys that were there: from the second on, those are loaded with it.
+    const wanted = this.#reruns > 0 ? [...missing, ...drafts.map(({ place }) => place)] : missing;
+    this.#reruns += 1;
+    if (needsFullCollections || this.#reruns > summaryRerunsMax) this.#ground.usesSummaries = false;
+    // All but the first are guesses.
+    for (const place of wanted) {
+      const isSure = place === missing[0];
+      if (isSure || this.#ground.mayLoad?.(place) !== false) places.set(place.id, place);
+    }
+    this.#places = [...places.values()];
+    if (places.size > keysMax) {
+      throw new RedisError(`ERR a transaction or script may use ${keysMax} keys at a time`);
+    }
+    const answers = this.#steps.settled();
+    this.#ground.awaits?.(answers, places.size);
+    return answers;
+  }
+}
+
+/** Up to so many are compared with each other, which needs no text of their keys. */
+const fewPlaces = 8;
+
+function hasOwnHash({ memoryHash }: Place, at: number, places: readonly Place[]): boolean {
+  return places.findIndex((other) => other.memoryHash === memoryHash) === at;
+}
+
+function unique(places: readonly Place[]): readonly Place[] {
+  if (places.length <= fewPlaces && places.every(hasOwnHash)) return places;
+  return [...new Map(places.map((place) => [place.id, place])).values()];
+}

@@ -1,0 +1,430 @@
+/**
+ * The data as a unit of work sees them: what is stored, with the unit's own changes. It answers in
+ * the turn in which it is asked, so the handlers of commands work on it as on any coordinator.
+ *
+ * A key that is not in memory is noted in `missing`, and the run is void. It goes on for a while on
+ * a guess of the key, to learn what else it is going to need: a script with a hundred keys then
+ * runs twice, and not a hundred times.
+ */
+import { borrowedBytesMax, copied, sameBytes } from '../../base/bytes.ts';
+import type { Later } from '../../base/later.ts';
+import { foundOf } from '../../base/lists.ts';
+import {
+  plainSibling,
+  type Record,
+  type Stamp,
+  siblingKind,
+  type VersionVector,
+} from '../../model/causal/record.ts';
+import { visible } from '../../model/causal/visible.ts';
+import type { Update, Visible } from '../../model/strings/update.ts';
+import {
+  type Element,
+  type ElementKind,
+  elementKindOf,
+} from '../../storage/engine/element-keys.ts';
+import { type Place, placeOfCrate } from '../../storage/records/place.ts';
+import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { Decision } from '../../storage/replica/replica.ts';
+import type {
+  Coordinator,
+  DatabaseCounts,
+  Explanation,
+  KeysCoordinator,
+  Page,
+  PlainReadOptions,
+  PutRequest,
+  ReadOptions,
+  UpdateResult,
+  WriteOptions,
+} from '../coordinator/common/coordinator.ts';
+import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
+import { DatabaseView } from './database-view.ts';
+import type { Owners } from './emptied-keys.ts';
+import type { Ground } from './ground.ts';
+import { KeyElements, type UnitChanges } from './key-elements.ts';
+import { PatchedValues, patchOf } from './patched-values.ts';
+import { remedyFor, unseenCollection } from './reconciling.ts';
+import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
+import { WrittenBytes } from './written-bytes.ts';
+
+/** Keys that a void run may ask for, or as many as it is known to need. */
+const guessesMin = 10_000;
+
+interface Change {
+  readonly draft: Draft;
+  /** The record before this change; undefined for the stored one. */
+  readonly before: Record | undefined;
+  readonly record: Record;
+  /** Changes back what else has changed with it. */
+  readonly undo: (() => void) | undefined;
+  /** It is part of taking these out. */
+  readonly taken: Taken | undefined;
+}
+
+/** The draft of a change, if this is the change that has made its record. */
+function draftIfLast({ draft, before, record }: Change): Draft | undefined {
+  return draft.record === record && before !== record ? draft : undefined;
+}
+
+/** Up to so many keys are searched one by one; more get a Map. */
+const fewKeys = 4;
+/** Copying a shorter value again is cheaper than remembering its copy. */
+const sharedCopyBytesMin = 1024;
+const noFlushes: ReadonlyMap<number, Stamp> = new Map();
+const noDrafts: readonly Draft[] = [];
+const noneTaken: readonly Taken[] = [];
+
+export class UnitView implements Coordinator, UnitChanges {
+  /** Keys whose rows have to be loaded before the unit can run. */
+  readonly missing: Place[] = [];
+  /** The run was aborted because the summary of an evicted collection was not enough. */
+  needsFullCollections = false;
+  readonly written = new WrittenBytes();
+  readonly #ground: Ground;
+  readonly #openDraft: OpenDraft;
+  readonly #unit: Pick<Unit, 'once'>;
+  /** Every key that the unit has opened. */
+  drafts: Draft[];
+  /** The same by text, once there are many: most units have one. */
+  #byText: Map<string, Draft> | undefined;
+  /** Opened last: commands on one key come in runs. */
+  #last: Draft | undefined;
+  /** The elements that the unit has opened. */
+  #elements: Draft[] = [];
+  /** The same by the ids of their places, once there are many. */
+  #elementsById: Map<string, Draft> | undefined;
+  /** Databases that the unit has emptied, each with the stamp of that. */
+  flushes: ReadonlyMap<number, Stamp> = noFlushes;
+  #missingMax: number;
+  /** The changes in order, so that those of a failed command can be undone. */
+  #changes: Change[] = [];
+  #taking: Taken | undefined;
+  #patched: PatchedValues | undefined;
+  /** The latest copy of each key's value, shared by repeated reads. */
+  #copies: Map<Draft, Buffer> | undefined;
+
+  /** `drafts`: the keys that it is known to need. */
+  constructor(ground: Ground, open: OpenDraft, drafts: Draft[], unit: Pick<Unit, 'once'>) {
+    this.#ground = ground;
+    this.#openDraft = open;
+    this.drafts = drafts;
+    this.#missingMax = Math.max(guessesMin, drafts.length);
+    this.#unit = unit;
+  }
+
+  /** What the answer of a unit that writes nothing depends on. */
+  get allDrafts(): readonly Draft[] {
+    return this.#elements.length === 0 ? this.drafts : [...this.drafts, ...this.#elements];
+  }
+
+  /** The keys that it has written, in the order of their last writes: that of their stamps. */
+  get changed(): readonly Draft[] {
+    return this.#changes.length === 0 ? noDrafts : foundOf(this.#changes, draftIfLast);
+  }
+
+  /** What it has taken out for its client; none if it has changed anything else. */
+  get taken(): readonly Taken[] {
+    const first = this.#changes[0]?.taken;
+    if (first === undefined) return noneTaken;
+    const all = [first];
+    for (const { taken } of this.#changes) {
+      if (taken === undefined) return noneTaken;
+      if (taken !== all.at(-1)) all.push(taken);
+    }
+    return all;
+  }
+
+  get mark(): number {
+    return this.#changes.length;
+  }
+
+  revert(mark: number): void {
+    for (const { draft, before, undo } of this.#changes.splice(mark).reverse()) {
+      draft.restore(before);
+      undo?.();
+    }
+  }
+
+  /** The elements of a key. Throws if it holds something else. */
+  elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
+    return new KeyElements({ db, key, draft: this.#open(db, key) }, kind, this);
+  }
+
+  store(db: number, key: Buffer, { fill, first, crates }: Crates): void {
+    const head = this.#ground.locator.locate(db, key);
+    for (const [at, crate] of crates.entries()) {
+      const draft = this.openElement(placeOfCrate(head, fill, first + at));
+      this.change(draft, { vv: [fill], siblings: [plainSibling(fill, crate)] });
+    }
+  }
+
+  need(db: number, keys: readonly Buffer[]): void {
+    this.#missingMax += keys.length;
+    for (const key of keys) this.#open(db, key);
+    if (this.missing.length > 0) throw notHere;
+  }
+
+  anyElements(db: number, key: Buffer): KeyElements | undefined {
+    const shown = visible(this.#open(db, key).record, this.#ground.nowMs);
+    if (shown?.kind !== siblingKind.collection) return undefined;
+    const kind = elementKindOf(shown.bytes[0]);
+    return kind && this.elements(db, key, kind);
+  }
+
+  revive(db: number, key: Buffer): void {
+    const draft = this.#open(db, key);
+    const remedy = remedyFor(draft);
+    if (remedy === 'delete') this.endKey(db, key);
+    else if (typeof remedy === 'string') this.elements(db, key, remedy).revive();
+    else if (remedy !== undefined) this.change(draft, remedy);
+  }
+
+  quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
+    return this.#ground.outside.quorum(db);
+  }
+
+  read(db: number, key: Buffer, options?: PlainReadOptions): Visible | undefined {
+    const draft = this.#open(db, key);
+    const shown = visible(draft.record, this.#ground.nowMs);
+    if (shown === undefined) return unseenCollection(draft);
+    const { bytes, expireAtMs, kind } = shown;
+    const isLasting = bytes.length > borrowedBytesMax && this.#patched?.has(bytes) !== true;
+    const mayShare = options?.borrows === true || isLasting;
+    return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
+  }
+
+  #copyOf(draft: Draft, bytes: Buffer): Buffer {
+    if (bytes.length < sharedCopyBytesMin) return copied(bytes);
+    this.#copies ??= new Map();
+    const known = this.#copies.get(draft);
+    if (known?.equals(bytes) === true) return known;
+    const copy = copied(bytes);
+    this.#copies.set(draft, copy);
+    return copy;
+  }
+
+  readRecord(db: number, key: Buffer, _options?: ReadOptions): Record {
+    const { vv, siblings } = this.#open(db, key).record;
+    return { vv, siblings: siblings.map((one) => ({ ...one, bytes: copied(one.bytes) })) };
+  }
+
+  update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
+    if (unseenCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
+    const draft = this.#open(db, key);
+    const { limits } = this.#ground;
+    const patch = patchOf(update, draft, limits);
+    if (patch === undefined) {
+      const context = options?.context && this.#contextOf(draft, options.context);
+      const result = this.#follow(draft, decideUpdate(draft, update, limits, context));
+      const { before } = result;
+      if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
+      return { ...result, before: { ...before, bytes: copied(before.bytes) } };
+    }
+    this.#patched ??= new PatchedValues();
+    const { value, undo } = this.#patched.patch(patch);
+    const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
+    return this.#follow(draft, decideUpdate(draft, set, limits, undefined), undo);
+  }
+
+  put(db: number, key: Buffer, request: PutRequest): VersionVector {
+    const draft = this.#open(db, key);
+    const context = this.#contextOf(draft, request.context);
+    const decision = decidePut(draft, { ...request, context }, this.#ground.limits.siblingLimit);
+    // W nodes must hold what the client has seen, even if this changes nothing.
+    const isKept = decision.record === undefined && draft.vv.length > 0;
+    return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
+  }
+
+  #contextOf({ place }: Draft, seen: VersionVector): VersionVector {
+    return this.#ground.withoutForgotten?.(place, seen) ?? seen;
+  }
+
+  exclusive<T>(
+    _db: number,
+    _keys: readonly Buffer[],
+    body: (inside: Coordinator) => Later<T>,
+  ): Later<T> {
+    return body(this);
+  }
+
+  scan(db: number, cursor: bigint, count: number): Later<Page> {
+    return this.#database(db).scan(cursor, count);
+  }
+
+  randomKey(db: number): Later<Buffer | undefined> {
+    return this.#database(db).randomKey();
+  }
+
+  counts(db: number): Later<DatabaseCounts> {
+    return this.#database(db).counts();
+  }
+
+  #database(db: number): DatabaseView {
+    const { outside, nowMs } = this.#ground;
+    const changed = this.drafts.filter(({ place, isChanged }) => place.db === db && isChanged);
+    return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
+  }
+
+  /** Drops what the unit has written to these databases, too. */
+  flush(dbs: readonly number[]): void {
+    const stamp = this.#ground.drawStamp(this.#unit, dbs, this.drafts);
+    this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
+    this.drafts = this.drafts.filter(({ place }) => !dbs.includes(place.db));
+    this.#byText = undefined;
+    this.#last = undefined;
+    this.#elements = this.#elements.filter(({ place }) => !dbs.includes(place.db));
+    this.#elementsById = undefined;
+    const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.place.db);
+    // The unit may run again, and collections are shared with others.
+    for (const { undo } of this.#changes.filter(isDropped).reverse()) undo?.();
+    this.#changes = this.#changes.filter((change) => !isDropped(change));
+  }
+
+  coordinatorOf(): KeysCoordinator {
+    return 'here';
+  }
+
+  holders(db: number, key: Buffer, w: number): Later<number> {
+    return this.#ground.outside.holders(db, key, w);
+  }
+
+  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+    return this.#ground.outside.holdersOfSlots(slots, w);
+  }
+
+  owners(db: number, key: Buffer): readonly string[] {
+    return this.#ground.outside.owners(db, key);
+  }
+
+  ownPlace(db: number, key: Buffer): number {
+    return this.#ground.outside.ownPlace(db, key);
+  }
+
+  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+    return this.#ground.outside.explain(db, key, element);
+  }
+
+  hasOpened(db: number, key: Buffer): boolean {
+    return this.#find(db, key) !== undefined;
+  }
+
+  #open(db: number, key: Buffer): Draft {
+    if (this.#last?.place.isOf(db, key) !== true) {
+      this.#last = this.#find(db, key) ?? this.#take(db, key);
+    }
+    return this.#last;
+  }
+
+  #find(db: number, key: Buffer): Draft | undefined {
+    const { drafts } = this;
+    if (drafts.length > fewKeys) {
+      this.#byText ??= new Map(
+        drafts.map((draft) => [keyText(draft.place.db, draft.place.key), draft]),
+      );
+      return this.#byText.get(keyText(db, key));
+    }
+    for (const draft of drafts) if (draft.place.isOf(db, key)) return draft;
+    return undefined;
+  }
+
+  #take(db: number, key: Buffer): Draft {
+    const draft = this.#draftOf(this.#ground.locator.locate(db, key));
+    this.drafts.push(draft);
+    this.#byText?.set(keyText(db, key), draft);
+    return draft;
+  }
+
+  /** What the unit has opened of a key or an element. */
+  opened(place: Place): Draft | undefined {
+    if (place.isElement) return this.#openedElement(place);
+    return this.#find(place.db, place.key);
+  }
+
+  /** The record of an element; if it is not in memory, the run is void. */
+  openElement(place: Place): Draft {
+    const known = this.#openedElement(place);
+    if (known !== undefined) return known;
+    const draft = this.#draftOf(place);
+    this.#elements.push(draft);
+    this.#elementsById?.set(place.id, draft);
+    return draft;
+  }
+
+  needElement(place: Place): Draft {
+    const draft = this.openElement(place);
+    if (this.missing.length > 0) throw notHere;
+    return draft;
+  }
+
+  needFullCollection(head: Place): never {
+    this.needsFullCollections = true;
+    this.missing.push(head);
+    throw notHere;
+  }
+
+  #openedElement(place: Place): Draft | undefined {
+    const drafts = this.#elements;
+    if (drafts.length > fewKeys) {
+      this.#elementsById ??= new Map(drafts.map((draft) => [draft.place.id, draft]));
+      return this.#elementsById.get(place.id);
+    }
+    const { storageKey } = place;
+    for (const draft of drafts) if (sameBytes(draft.place.storageKey, storageKey)) return draft;
+    return undefined;
+  }
+
+  /** Deletes a key with all that was seen of its elements. */
+  endKey(db: number, key: Buffer): void {
+    this.update(db, key, { kind: 'delete' });
+  }
+
+  taking(taken: Taken, remove: () => void): void {
+    this.#taking = taken;
+    try {
+      remove();
+    } finally {
+      this.#taking = undefined;
+    }
+  }
+
+  goesOn(steps?: number): void {
+    this.#ground.goesOn?.(steps);
+  }
+
+  ringOwners(): Owners | undefined {
+    return this.#ground.owners;
+  }
+
+  #draftOf(place: Place): Draft {
+    const draft = this.#openDraft(place, this.flushes.get(place.db));
+    if (draft === undefined) this.missing.push(place);
+    if (this.missing.length > this.#missingMax) throw notHere;
+    return draft ?? this.#ground.guess(place);
+  }
+
+  /** `undo`: what else has to be changed back with the record. */
+  change(draft: Draft, record: Record, undo?: () => void): void {
+    this.goesOn();
+    const collection = draft.knownCollection;
+    const before = draft.isChanged ? draft.record : undefined;
+    const taken = this.#taking;
+    if (collection === undefined) this.#changes.push({ draft, before, record, undo, taken });
+    else {
+      const { state } = collection;
+      const restore = (): void => {
+        collection.restore(state);
+        undo?.();
+      };
+      this.#changes.push({ draft, before, record, undo: restore, taken });
+      if (!collection.follow(record.vv)) collection.isDoubtful = true;
+    }
+    draft.change(record);
+    this.written.add(record, before);
+  }
+
+  #follow<T>(draft: Draft, { record, result }: Decision<T>, undo?: () => void): T {
+    if (record !== undefined) this.change(draft, record, undo);
+    return result;
+  }
+}

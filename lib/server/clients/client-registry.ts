@@ -1,0 +1,46 @@
+/** The connections of this node and their counters, for commands such as CLIENT LIST and INFO. */
+import type { Client, Clients, Traffic } from '../../commands/ports.ts';
+
+export class ClientRegistry implements Clients, Traffic {
+  connectionsReceived = 0;
+  connectionsRejected = 0;
+  bytesRead = 0;
+  bytesWritten = 0;
+  outputLimitDisconnections = 0;
+  queryLimitDisconnections = 0;
+
+  /** The clients, oldest first. */
+  readonly #clients = new Map<number, Client>();
+  #lastId = 0;
+  #idsAbove = 0;
+
+  get count(): number {
+    return this.#clients.size;
+  }
+
+  all(): readonly Client[] {
+    return [...this.#clients.values()];
+  }
+
+  byId(id: number): Client | undefined {
+    return this.#clients.get(id);
+  }
+
+  numberAbove(id: number): void {
+    this.#idsAbove = id;
+  }
+
+  /** A new client id; no id is used twice. */
+  nextId(): number {
+    this.#lastId += 1;
+    return this.#idsAbove + this.#lastId;
+  }
+
+  add(client: Client): void {
+    this.#clients.set(client.session.id, client);
+  }
+
+  remove(client: Client): void {
+    this.#clients.delete(client.session.id);
+  }
+}

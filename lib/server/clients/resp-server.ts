@@ -1,0 +1,280 @@
+/**
+ * The server for Redis clients: accepts or refuses connections, wakes those with new replies, and
+ * closes those that exceed their limits.
+ *
+ * Replies that become ready (a batch of writes reaching the disk answers hundreds) only mark their
+ * connections. When the event loop has looked at all of them each marked one sends everything in
+ * one write, so that clients are woken together, as by Redis' beforeSleep. That happens in the
+ * iteration of the commit: an iteration later, clients would fall into two groups that take turns,
+ * and there would be twice as many commits.
+ */
+import type { Socket } from 'node:net';
+import { listenOnAll } from '../../base/runtime/listening.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { Dispatch } from '../../commands/dispatch.ts';
+import type { Settings } from '../../commands/ports.ts';
+import { Session } from '../../commands/session.ts';
+import type { Users } from '../../commands/users.ts';
+import { OutputPages } from '../../redis/resp/resp-writer.ts';
+import { isLoopback, refusal } from './admission.ts';
+import { certificateIdentities } from './client-certificates.ts';
+import type { ClientRegistry } from './client-registry.ts';
+import { Connection, type Surroundings } from './connection.ts';
+import { ClientLimits, sweepPeriodMs } from './limits.ts';
+import {
+  type ClientListener,
+  type ListenerEvents,
+  listenAtPath,
+  listenForClients,
+  listenWithTls,
+  type TlsListener,
+  type TlsOptions,
+} from './listeners.ts';
+import { Turns } from './turns.ts';
+
+export interface RespServerOptions {
+  /** As the words of the directive: `*`, `-::*`, `127.0.0.1`. */
+  readonly binds: readonly string[];
+  /** 0: any free one; left out: none, and clients come by the other ways. */
+  readonly port?: number;
+  readonly tls?: { readonly port: number; options(): TlsOptions };
+  /** `mode`: 0 for that of the umask. */
+  readonly unixSocket?: { readonly path: string; readonly mode: number };
+  /** How long `close` waits for commands in flight. */
+  readonly closeMs?: number;
+}
+
+export interface RespServerPorts {
+  readonly registry: ClientRegistry;
+  readonly settings: Settings;
+  readonly users: Users;
+  readonly system: System;
+}
+
+const closeMsDefault = 2000;
+/** How often attacks are logged, so that they cannot fill the log (as in Redis). */
+const attackLogPeriodMs = 60_000;
+const attackWarning =
+  'Possible SECURITY ATTACK detected. Somebody sends POST or Host: to this port, as a browser or ' +
+  'server does that is misused to reach it (cross protocol scripting). Connection aborted.';
+
+export class RespServer {
+  readonly #settings: Settings;
+  readonly #users: Users;
+  readonly #registry: ClientRegistry;
+  readonly #system: System;
+  readonly #options: RespServerOptions;
+  readonly #around: Surroundings;
+  readonly #connections = new Set<Connection>();
+  /** Connections to run when this turn is over. */
+  #woken: Connection[] = [];
+  #isTurnDue = false;
+  readonly #listeners: ClientListener[] = [];
+  #tlsListeners: readonly TlsListener[] = [];
+  #port = 0;
+  #sweepTimer: Timer | undefined;
+  #attackLoggedAtMs = Number.NEGATIVE_INFINITY;
+  #closing: Promise<void> | undefined;
+  #lastClosed: (() => void) | undefined;
+
+  constructor(dispatch: Dispatch, ports: RespServerPorts, options: RespServerOptions) {
+    this.#settings = ports.settings;
+    this.#users = ports.users;
+    this.#registry = ports.registry;
+    this.#system = ports.system;
+    this.#options = options;
+    this.#around = {
+      dispatch,
+      registry: ports.registry,
+      system: ports.system,
+      limits: new ClientLimits(ports.settings),
+      pages: new OutputPages(() => dispatch.goesOn()),
+      turns: new Turns(ports.system),
+      wake: (connection) => this.#wake(connection),
+      expectReplies: () => this.#turnSoon(),
+      closed: (connection) => this.#closed(connection),
+      attacked: (session) => this.#attacked(session),
+      broken: (error) => ports.system.timers.soon(() => raise(error)),
+    };
+    ports.users.onOpen = () => this.#letAllIn();
+  }
+
+  /** The port that clients reach; known once `listen` has resolved. */
+  get port(): number {
+    return this.#port;
+  }
+
+  /** Rejects with a ListenError. */
+  async listen(): Promise<void> {
+    const { binds, port, tls, unixSocket } = this.#options;
+    const events: ListenerEvents = {
+      // Node.js would replace 0 with its default.
+      backlog: Math.max(1, this.#settings.number('tcp-backlog')),
+      onConnection: (socket, path) => this.#welcome(socket, path),
+      onError: ({ message }) => this.#system.log.warning(`cannot accept: ${message}`),
+      onRefused: (reason, { remoteAddress, remotePort }) => {
+        const client = endpoint(remoteAddress, remotePort);
+        this.#system.log.notice('a client failed to begin TLS', { client, reason });
+      },
+    };
+    if (tls !== undefined) {
+      const options = tls.options();
+      const bound = await listenOnAll(binds, tls.port, (host, at) =>
+        listenWithTls(host, at, events, options),
+      );
+      this.#tlsListeners = bound.listeners;
+      this.#listeners.push(...bound.listeners);
+      this.#port = bound.port;
+    }
+    if (port !== undefined) {
+      const bound = await listenOnAll(binds, port, (host, at) =>
+        listenForClients(host, at, events),
+      );
+      this.#listeners.push(...bound.listeners);
+      this.#port = bound.port;
+    }
+    if (unixSocket !== undefined) {
+      this.#listeners.push(await listenAtPath(unixSocket.path, unixSocket.mode, events));
+    }
+    this.#around.turns.look();
+    this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
+  }
+
+  /**
+   * Accepts no new connections and starts no more requests, waits for pending replies for a limited
+   * time, then closes. May be called twice.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    const listenersGone = this.#listeners.map((listener) => listener.close());
+    for (const connection of this.#connections) connection.kill('after-replies');
+    if (this.#connections.size > 0) await this.#drain(this.#options.closeMs ?? closeMsDefault);
+    for (const connection of this.#connections) connection.kill('now');
+    this.#sweepTimer?.cancel();
+    await Promise.all(listenersGone);
+  }
+
+  /** Waits until the last connection is closed, or the time is over. */
+  #drain(limitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#system.timers.after(limitMs, resolve);
+      this.#lastClosed = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
+  /** The certificates have changed. */
+  renewTls(): void {
+    const options = this.#options.tls?.options();
+    if (options !== undefined) for (const listener of this.#tlsListeners) listener.renew(options);
+  }
+
+  #welcome(socket: Socket, path: string | undefined): void {
+    this.#registry.connectionsReceived += 1;
+    const { remoteAddress } = socket;
+    if (path === undefined && remoteAddress === undefined) {
+      socket.destroy();
+      return;
+    }
+    const isLocal = path !== undefined || isLoopback(remoteAddress ?? '');
+    const text = refusal(
+      this.#settings,
+      this.#registry.count,
+      isLocal || !this.#users.default.rights.nopass,
+    );
+    if (text !== undefined) {
+      this.#registry.connectionsRejected += 1;
+      turnAway(socket, text);
+      return;
+    }
+    const keepAliveMs = this.#settings.number('tcp-keepalive') * 1000;
+    if (keepAliveMs > 0) socket.setKeepAlive(true, keepAliveMs);
+    const connection = new Connection(this.#around, socket, this.#session(socket, path));
+    this.#connections.add(connection);
+    connection.start();
+  }
+
+  #session(socket: Socket, path: string | undefined): Session {
+    const session = new Session(
+      this.#registry.nextId(),
+      endpoint(path ?? socket.remoteAddress, socket.remotePort),
+      endpoint(path ?? socket.localAddress, socket.localPort),
+      this.#system.clock.monotonicMs(),
+    );
+    this.#users.welcome(session);
+    if (this.#options.tls !== undefined) {
+      const field = this.#settings.text('tls-auth-clients-user');
+      this.#users.authenticateByCertificate(session, certificateIdentities(socket, field));
+    }
+    return session;
+  }
+
+  /** The default user needs no password any more. */
+  #letAllIn(): void {
+    for (const { session } of this.#connections) session.authenticated = true;
+  }
+
+  #closed(connection: Connection): void {
+    this.#registry.remove(connection);
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#lastClosed?.();
+  }
+
+  #wake(connection: Connection): void {
+    if (connection.isWoken) return;
+    connection.isWoken = true;
+    this.#woken.push(connection);
+    this.#turnSoon();
+  }
+
+  #turnSoon(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    this.#system.timers.soon(() => this.#turn());
+  }
+
+  /** Connections that are woken meanwhile run in the next turn. */
+  #turn(): void {
+    this.#isTurnDue = false;
+    const woken = this.#woken;
+    this.#woken = [];
+    for (const connection of woken) {
+      connection.isWoken = false;
+      connection.turn();
+    }
+  }
+
+  #sweep(): void {
+    this.#around.turns.look();
+    const nowMs = this.#system.clock.monotonicMs();
+    for (const connection of this.#connections) connection.sweep(nowMs);
+  }
+
+  #attacked(session: Session): void {
+    const nowMs = this.#system.clock.monotonicMs();
+    if (nowMs - this.#attackLoggedAtMs < attackLogPeriodMs) return;
+    this.#attackLoggedAtMs = nowMs;
+    this.#system.log.warning(attackWarning, { client: session.address });
+  }
+}
+
+function turnAway(socket: Socket, text: string): void {
+  socket.on('error', () => socket.destroy());
+  socket.end(`-${text}\r\n`, () => socket.destroy());
+}
+
+/** `127.0.0.1:6379`, `[::1]:6379`, `/run/redis.sock:0`. */
+function endpoint(address: string | undefined, port: number | undefined): string {
+  const host = address ?? '?';
+  return `${host.includes(':') ? `[${host}]` : host}:${port ?? 0}`;
+}
+
+function raise(error: unknown): never {
+  throw error;
+}

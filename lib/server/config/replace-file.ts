@@ -1,0 +1,63 @@
+/** Atomic replacement of a file that an operator maintains: the configuration or the ACL file. */
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname } from 'node:path';
+import { bytesOf, textOf } from '../../base/byte-text.ts';
+
+/**
+ * Calls `write` to fill a temporary file, which then replaces the file at `path`. Symbolic links
+ * are followed, so only the directory of their target has to be writable.
+ */
+export function replaceFile(path: string, write: (temporary: string) => void): void {
+  const exists = existsSync(bytesOf(path));
+  const target = exists ? textOf(realpathSync.native(bytesOf(path), 'buffer')) : path;
+  const temporary = `${target}.rewrite`;
+  rmSync(bytesOf(temporary), { force: true });
+  try {
+    writeFileSync(bytesOf(temporary), '', { mode: 0o600, flag: 'wx' });
+    write(temporary);
+    if (exists) copyPermissions(bytesOf(target), bytesOf(temporary));
+    sync(temporary);
+    renameSync(bytesOf(temporary), bytesOf(target));
+    sync(dirname(target));
+  } catch (error) {
+    rmSync(bytesOf(temporary), { force: true });
+    throw error;
+  }
+}
+
+/** Only root can give a file away. If the group cannot be kept, the new group gets no access. */
+function copyPermissions(from: Buffer, to: Buffer): void {
+  const { mode, uid, gid } = statSync(from);
+  const keepsGroup = tryChown(to, uid, gid) || tryChown(to, -1, gid);
+  chmodSync(to, keepsGroup ? mode : mode & ~0o070);
+}
+
+function tryChown(path: Buffer, uid: number, gid: number): boolean {
+  try {
+    chownSync(path, uid, gid);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function sync(path: string): void {
+  const file = openSync(bytesOf(path), 'r');
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}

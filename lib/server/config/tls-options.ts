@@ -1,0 +1,130 @@
+/** What the directives of TLS ask of a listener for clients. */
+import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
+import { bytesOf } from '../../base/byte-text.ts';
+import type { TlsOptions } from '../clients/listeners.ts';
+import { type Config, ConfigError } from './config.ts';
+import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
+import { greetings } from './tls-directives.ts';
+
+/** Calls back when CONFIG SET has changed what later connections are greeted with. */
+export function followTls(config: Config, changed: () => void): void {
+  for (const { name } of greetings) {
+    config.guard(name, (text) => {
+      try {
+        tlsOptions({ text, home: config.home });
+        return undefined;
+      } catch (error) {
+        return error instanceof Error ? error.message : String(error);
+      }
+    });
+    config.onChange(name, changed);
+  }
+}
+
+/** Throws a ConfigError. */
+export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
+  const text = (name: string): string => config.text(name);
+  const at = (path: string): string => resolve(config.home, path);
+  const read = (name: string): Buffer | undefined => {
+    const path = text(name);
+    return path === '' ? undefined : orConfigError(name, () => readFileSync(bytesOf(at(path))));
+  };
+  const needed = (name: string): Buffer => {
+    const bytes = read(name);
+    if (bytes === undefined) throw new ConfigError(`tls-port needs ${name}`);
+    return bytes;
+  };
+  const isAsked = text('tls-auth-clients') !== 'no';
+  const caPath = text('tls-ca-cert-dir');
+  const directory =
+    caPath === '' ? undefined : orConfigError('tls-ca-cert-dir', () => new CaDirectory(at(caPath)));
+  const bundle = read('tls-ca-cert-file');
+  const bundled = bundle ? orConfigError('tls-ca-cert-file', () => parseBundle(bundle)) : [];
+  const roots = (): Buffer[] => [...bundled, ...(directory?.certificates ?? [])];
+  if (isAsked && bundle === undefined && directory === undefined) {
+    throw new ConfigError(
+      'tls-port needs tls-ca-cert-file or tls-ca-cert-dir, or tls-auth-clients no: ' +
+        'clients must show a certificate',
+    );
+  }
+  const accepted = text('tls-protocols').split(' ') as SecureVersion[];
+  const [cert, key] = [needed('tls-cert-file'), needed('tls-key-file')];
+  const options: TlsOptions = {
+    cert,
+    // Decrypted here because a TLS context accepts only passphrases in UTF-8.
+    key: privateKeyFor(cert, key, text('tls-key-file-pass')).export({
+      type: 'pkcs8',
+      format: 'pem',
+    }),
+    secureOptions: secureOptions(accepted, text('tls-session-caching') === 'yes'),
+    sessionTimeout: Number(text('tls-session-cache-timeout')),
+    ciphers: ciphersOf(text('tls-ciphersuites'), text('tls-ciphers')),
+    honorCipherOrder: text('tls-prefer-server-ciphers') === 'yes',
+    dhparam: read('tls-dh-params-file') ?? 'auto',
+    requestCert: isAsked,
+    rejectUnauthorized: text('tls-auth-clients') === 'yes',
+    // Set even when empty, or Node.js would trust its built-in public CAs.
+    ca: roots(),
+    refresh: () => {
+      if (directory?.refresh()) latest = { ...options, ca: roots() };
+      return latest;
+    },
+    ...(accepted[0] && { minVersion: accepted[0], maxVersion: accepted.at(-1) }),
+  };
+  let latest = options;
+  const { ciphers } = options;
+  orConfigError('tls-ciphers or tls-ciphersuites', () => createSecureContext({ ciphers }));
+  orConfigError('TLS', () => createSecureContext(options));
+  return options;
+}
+
+/**
+ * OpenSSL's own messages name no file, and it takes an RSA certificate with the key of another
+ * kind: such a server would refuse every client.
+ */
+function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject {
+  if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no certificate in PEM');
+  let privateKey: KeyObject;
+  try {
+    privateKey = createPrivateKey({ key, passphrase: bytesOf(passphrase) });
+  } catch {
+    throw new ConfigError(
+      key.includes('ENCRYPTED')
+        ? `tls-key-file: ${passphrase && 'another '}tls-key-file-pass is needed to read it`
+        : 'tls-key-file: no private key in PEM',
+    );
+  }
+  if (new X509Certificate(cert).checkPrivateKey(privateKey)) return privateKey;
+  throw new ConfigError('tls-key-file: not the key of the first in tls-cert-file');
+}
+
+function secureOptions(accepted: readonly SecureVersion[], allowsResumption: boolean): number {
+  // Renegotiation would let a client replace the certificate that was verified.
+  let flags = constants.SSL_OP_NO_RENEGOTIATION;
+  if (!allowsResumption) flags |= constants.SSL_OP_NO_TICKET;
+  // `minVersion` and `maxVersion` cannot exclude a version between them.
+  if (accepted[0] && !accepted.includes('TLSv1.1')) flags |= constants.SSL_OP_NO_TLSv1_1;
+  if (accepted[0] && !accepted.includes('TLSv1.2')) flags |= constants.SSL_OP_NO_TLSv1_2;
+  return flags;
+}
+
+/** Node has one list for all versions. */
+function ciphersOf(suites: string, older: string): string {
+  const usual = DEFAULT_CIPHERS.split(':');
+  const isSuite = (name: string): boolean => name.startsWith('TLS_');
+  return [
+    suites || usual.filter(isSuite).join(':'),
+    older || usual.filter((name) => !isSuite(name)).join(':'),
+  ].join(':');
+}
+
+function orConfigError<T>(name: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    throw new ConfigError(`${name}: ${error instanceof Error ? error.message : error}`);
+  }
+}

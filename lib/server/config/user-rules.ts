@@ -1,0 +1,43 @@
+/** The `user` lines of a configuration: checked as they are read, and kept without passwords. */
+import { createHash } from 'node:crypto';
+import { bytesOf } from '../../base/byte-text.ts';
+import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { applyRules, joinSelectors, newRights, type RuleTerms } from '../../redis/acl/rights.ts';
+import { hasSpaces } from '../../redis/acl/selector.ts';
+import type { Kind } from './values.ts';
+
+const sha256 = (text: string): string => createHash('sha256').update(text, 'latin1').digest('hex');
+
+const terms: RuleTerms = { catalogue, sha256, allChannels: false };
+
+const latin1 = (word: string): string => bytesOf(word).toString('latin1');
+
+/** What is wrong with the line. It does not show passwords. */
+function faultOf(line: readonly string[]): string | undefined {
+  const [name = '', ...words] = line.map(latin1);
+  if (line.length === 0 || hasSpaces(name)) return 'a user needs a name without spaces';
+  const { rules, open } = joinSelectors(words);
+  if (open !== undefined) return `a parenthesis of user ${name} is not closed`;
+  let fault: string | undefined;
+  applyRules(newRights(terms), rules, terms, (refused, reason) => {
+    const shown = /^[-+]/.test(refused) ? ` '${refused}'` : '';
+    fault ??= `a rule${shown} of user ${name} is wrong: ${reason}`;
+  });
+  return fault;
+}
+
+/** `>a b` is a word with a space: its hash has none. */
+function withoutPassword(word: string): string {
+  const sign = { '>': '#', '<': '!' }[word[0] ?? ''];
+  return sign === undefined ? word : sign + sha256(latin1(word.slice(1)));
+}
+
+/** Users are stored one to a line, so a line feed inside a selector becomes a tab. */
+function storedLine([name, ...rules]: readonly string[]): string {
+  return [name, ...rules.map(withoutPassword)].join(' ').replaceAll('\n', '\t');
+}
+
+export const userRules: Kind = {
+  parse: (line) => (faultOf(line) === undefined ? storedLine(line) : undefined),
+  expects: (line) => Buffer.from(faultOf(line) ?? '', 'latin1').toString(),
+};

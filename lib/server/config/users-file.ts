@@ -1,0 +1,39 @@
+/** The file that `aclfile` names, for all users of this node. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { bytesOf } from '../../base/byte-text.ts';
+import { RedisError } from '../../base/errors.ts';
+import type { UsersFile } from '../../commands/users.ts';
+import { inBytes } from './conf-text.ts';
+import { type Config, ConfigError } from './config.ts';
+import { fileOf } from './data-directory.ts';
+import { replaceFile } from './replace-file.ts';
+
+/** Undefined: the configuration has the users. Throws a ConfigError if both have. */
+export function usersFile(config: Config): UsersFile | undefined {
+  const name = config.text('aclfile');
+  if (name === '') return undefined;
+  if (config.text('user') !== '') {
+    throw new ConfigError('users stand in the aclfile or in user lines, not in both');
+  }
+  const path = fileOf(config, 'aclfile');
+  return {
+    path: name,
+    read: () =>
+      orRedisError(`Error loading ACLs, opening file '${name}'`, () =>
+        inBytes(readFileSync(bytesOf(path))),
+      ),
+    write: (bytes) =>
+      orRedisError('Error saving ACLs', () =>
+        replaceFile(path, (temporary) => writeFileSync(bytesOf(temporary), bytes)),
+      ),
+  };
+}
+
+function orRedisError<T>(what: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    throw new RedisError(`ERR ${what}: ${error.message.replace(/^\w+: |,.*$/gs, '')}`);
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * The kinds of values of directives: how the words of a line are read, and the error if they are
+ * wrong. Texts are Redis' where it has them.
+ */
+import { isKnownLocale } from '../../base/collation.ts';
+import { parseInteger, parseSize } from '../../base/units.ts';
+import { usualEventClasses } from '../../commands/notifier.ts';
+
+export interface Kind {
+  /** Canonical text of a legal value, else undefined. */
+  readonly parse: (words: readonly string[]) => string | undefined;
+  /** For error messages: describes a legal value, or says what is wrong with these words. */
+  readonly expects: string | ((words: readonly string[]) => string);
+}
+
+const one =
+  (read: (word: string) => string | undefined): Kind['parse'] =>
+  (words) =>
+    words.length === 1 ? read(words[0] ?? '') : undefined;
+
+export function integer(low: number, high: number): Kind {
+  return {
+    parse: one((word) => {
+      const value = parseInteger(word);
+      return value !== undefined && value >= low && value <= high ? String(value) : undefined;
+    }),
+    expects: `argument must be between ${low} and ${high} inclusive`,
+  };
+}
+
+export function size(low: number, high: number): Kind {
+  return {
+    parse: one((word) => {
+      const bytes = parseSize(word);
+      return bytes !== undefined && bytes >= low && bytes <= high ? String(bytes) : undefined;
+    }),
+    expects: `argument must be a memory value between ${low} and ${high} inclusive`,
+  };
+}
+
+export function choice(...options: readonly string[]): Kind {
+  return {
+    parse: one((word) => options.find((option) => option === word.toLowerCase())),
+    expects:
+      options.length === 2 && options[0] === 'yes'
+        ? "argument must be 'yes' or 'no'"
+        : `argument(s) must be one of the following: ${options.join(', ')}`,
+  };
+}
+
+export const yesNo: Kind = choice('yes', 'no');
+
+export const word: Kind = { parse: one((text) => text), expects: 'argument must be one word' };
+
+export const fileName: Kind = {
+  parse: one((text) => (text === '' || /[/\\]/.test(text) ? undefined : text)),
+  expects: "can't be a path, just a filename",
+};
+
+const hostLengthMax = 255;
+
+export const hostname: Kind = {
+  parse: one((text) =>
+    text.length <= hostLengthMax && /^[a-z\d.-]*$/i.test(text) ? text : undefined,
+  ),
+  expects: ([text = '']) =>
+    text.length > hostLengthMax
+      ? `Hostnames must be less than ${hostLengthMax + 1} characters`
+      : 'Hostnames may only contain alphanumeric characters, hyphens or dots',
+};
+
+/** An IP address or a name. Excludes the characters that delimit fields in CLUSTER NODES. */
+export const hostAddress: Kind = {
+  parse: one((text) =>
+    text.length > hostLengthMax || /[\s\p{Cc},@]/u.test(text) ? undefined : text,
+  ),
+  expects: `argument must be an IP address or a hostname of at most ${hostLengthMax} characters`,
+};
+
+export const locale: Kind = {
+  parse: one((text) => (isKnownLocale(text) ? text : undefined)),
+  expects: 'Invalid locale name',
+};
+
+/** Any number of percentiles. Like Redis, prints them with at most six decimals. */
+export const percentiles: Kind = {
+  parse: (items) => {
+    const values = decimalsIn(items);
+    if (!values.every((value) => value >= 0 && value <= 100)) return undefined;
+    return values.map((value) => Number(value.toFixed(6))).join(' ');
+  },
+  expects: (items) =>
+    decimalsIn(items).some(Number.isNaN)
+      ? 'Invalid latency-tracking-info-percentiles parameters'
+      : 'latency-tracking-info-percentiles parameters should sit between [0.0,100.0]',
+};
+
+/** Returns NaN for each word that is not a decimal number. */
+function decimalsIn(items: readonly string[]): readonly number[] {
+  const texts = items.join(' ').match(/\S+/g) ?? [];
+  return texts.map((text) => (/^[\d.e+-]+$/i.test(text) ? Number(text) : Number.NaN));
+}
+
+/** Permissions of a file, in octal digits. */
+export const permissions: Kind = {
+  parse: one((text) => (/^0*[0-7]{1,3}$/.test(text) ? text : undefined)),
+  expects: 'argument must be three octal digits',
+};
+
+export const words: Kind = {
+  parse: (list) => list.join(' '),
+  expects: 'arguments are words',
+};
+
+export const addresses: Kind = {
+  parse: (items) =>
+    items
+      .join(',')
+      .split(/[,\s]+/)
+      .filter((item) => item !== '')
+      .join(','),
+  expects: 'arguments are host:port, separated by commas',
+};
+
+/** `3 2 2`: N, R, W with R and W within 1..N. */
+export const quorum: Kind = {
+  parse: (items) => {
+    const [n = 0, r = 0, w = 0] = items.map((item) => parseInteger(item) ?? 0);
+    const legal = items.length === 3 && n <= 15 && r >= 1 && w >= 1 && r <= n && w <= n;
+    return legal ? `${n} ${r} ${w}` : undefined;
+  },
+  expects: 'arguments are N R W with R and W between 1 and N, N at most 15',
+};
+
+export const databaseQuorum: Kind = {
+  parse: (items) => {
+    const numbers = items.map((item) => parseInteger(item) ?? -1);
+    if (items.join('') === '') return '';
+    const [db = -1, r = 0, w = 0] = numbers;
+    return numbers.length === 3 && db >= 0 && r >= 1 && w >= 1 ? `${db} ${r} ${w}` : undefined;
+  },
+  expects: 'arguments are DB R W',
+};
+
+export const powerOfTwo: Kind = {
+  parse: one((text) => {
+    const value = parseInteger(text) ?? 0;
+    return value >= 1 && value <= 16384 && Number.isInteger(Math.log2(value)) ? text : undefined;
+  }),
+  expects: 'argument must be a power of two up to 16384',
+};
+
+/**
+ * `normal 1gb 64mb 60`, and more of them: class, hard limit, soft limit, seconds over the soft one.
+ */
+export const outputLimit: Kind = {
+  parse: (items) => {
+    if (outputLimitFault(items) !== undefined) return undefined;
+    return items.map((item, at) => (at % 4 === 0 ? clientClass(item) : parseSize(item))).join(' ');
+  },
+  expects: (items) => outputLimitFault(items) ?? '',
+};
+
+/** Says what is wrong, in Redis' words. */
+function outputLimitFault(items: readonly string[]): string | undefined {
+  if (items.length === 0 || items.length % 4 !== 0) {
+    return 'Wrong number of arguments in buffer limit configuration.';
+  }
+  for (let at = 0; at < items.length; at += 4) {
+    const [name = '', hard = '', soft = '', seconds = ''] = items.slice(at, at + 4);
+    if (clientClass(name) === undefined) {
+      return 'Invalid client class specified in buffer limit configuration.';
+    }
+    const numbers = [parseSize(hard), parseSize(soft), parseInteger(seconds)];
+    if (numbers.some((value) => value === undefined || value < 0)) {
+      return 'Error in hard, soft or soft_seconds setting in buffer limit configuration.';
+    }
+  }
+  return undefined;
+}
+
+/** In the order in which Redis shows them. */
+const eventLetters = `${usualEventClasses}nKEm`;
+
+export const eventClasses: Kind = {
+  parse: one((text) => {
+    const given = text.replaceAll('A', usualEventClasses);
+    if ([...given].some((letter) => !eventLetters.includes(letter))) return undefined;
+    const found = [...eventLetters].filter((letter) => given.includes(letter)).join('');
+    return found.replace(usualEventClasses, 'A');
+  }),
+  expects: "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
+};
+
+const clientClasses: ReadonlyMap<string, string> = new Map([
+  ['normal', 'normal'],
+  ['slave', 'slave'],
+  ['replica', 'slave'],
+  ['pubsub', 'pubsub'],
+]);
+
+function clientClass(name: string): string | undefined {
+  return clientClasses.get(name.toLowerCase());
+}

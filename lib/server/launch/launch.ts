@@ -1,0 +1,194 @@
+/**
+ * From a configuration to a node that serves: opens the real ports (disk, sockets, clock), starts
+ * the node between them and lets clients in. The program (`main.ts`) and the library (`index.ts`)
+ * both begin here, so nothing in it touches what belongs to the process.
+ */
+import { RedisError } from '../../base/errors.ts';
+import type { Log, System } from '../../base/runtime/ports.ts';
+import { memoryMaxBytes, openFilesMax, processFacts } from '../../base/runtime/process-view.ts';
+import { realSystem } from '../../base/runtime/system.ts';
+import { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
+import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
+import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
+import { Users } from '../../commands/users.ts';
+import { LevelStorage } from '../../storage/engine/level/level-storage.ts';
+import { BufferedStorage } from '../../storage/engine/log/buffered-storage.ts';
+import { ClientRegistry } from '../clients/client-registry.ts';
+import type { TlsOptions } from '../clients/listeners.ts';
+import { RespServer, type RespServerOptions } from '../clients/resp-server.ts';
+import { type Config, ConfigError } from '../config/config.ts';
+import { dataDirectory, fileOf, redisDataIn } from '../config/data-directory.ts';
+import { followTls, tlsOptions } from '../config/tls-options.ts';
+import { usersFile } from '../config/users-file.ts';
+import type { Node } from '../node/node.ts';
+import { peerTransportOptions } from '../node/peer-options.ts';
+import { Monitoring } from './monitoring.ts';
+import { ScratchNodes } from './scratch-nodes.ts';
+import { fitCache, fitMaxclients } from './system-limits.ts';
+
+/** The build puts it in, so that the package works inside the bundle of an application too. */
+declare const packageVersion: string | undefined;
+export const version = typeof packageVersion === 'string' ? packageVersion : 'not built';
+
+/** What is decided by the surroundings: a program exits, a library must not. */
+export interface Ends {
+  /** A client asked for SHUTDOWN. */
+  shutdown(): void;
+  /** The node stopped to begin anew in another ring, and could not. */
+  failed(error: unknown): void;
+}
+
+export interface LaunchedNode {
+  /** For clients. */
+  readonly port: number;
+  /** For other nodes. */
+  readonly peerPort: number;
+  /** Cleanly. Idempotent. */
+  stop(): Promise<void>;
+}
+
+/**
+ * Settles once clients are served: a node that looks for its ring waits for that. `healthSocket` is
+ * the path of a Unix socket on which to answer health checks.
+ */
+export async function launch(
+  config: Config,
+  log: Log,
+  ends: Ends,
+  healthSocket?: string,
+): Promise<LaunchedNode> {
+  logOddities(config, log);
+  const directory = dataDirectory(config);
+  fitMaxclients(config, openFilesMax(), log);
+  fitCache(config, memoryMaxBytes(), log);
+  const system = realSystem(log);
+  const clients = new ClientRegistry();
+  const pubsub = new PubSub();
+  const users = usersOf(config, system);
+  const facts = processFacts();
+  let node: Node | undefined;
+  let peerPort = 0;
+  const monitoring = new Monitoring({ config, users, log, version });
+
+  const dispatch = new SwitchingDispatch();
+  const ways = waysIn(config, monitoring);
+  const port = ways.port || ways.tls?.port || 0;
+  const around = { registry: clients, settings: config, users, system };
+  const server = new RespServer(dispatch, around, ways);
+  if (ways.tls !== undefined) followTls(config, () => server.renewTls());
+  const startNode = async (): Promise<Node> => {
+    const transport = new PeerTransport(new TcpSockets(log), system, peerTransportOptions(config));
+
+    const aof = new ScratchNodes(config, { directory, system, version, facts, storageAt });
+    const started = await aof.createOwner({
+      system,
+      storage: storageAt(directory, system, config.flag('salvage')),
+      transport,
+      clients,
+      traffic: clients,
+      pubsub,
+      users,
+      version,
+      clientPort: port || server.port,
+      process: () => ({ ...facts(), configFile: config.file }),
+      shutdown: () => ends.shutdown(),
+      restart: () =>
+        switchToNextNode().then(
+          () => monitoring.setNode(node),
+          (error: unknown) => ends.failed(error),
+        ),
+    });
+    peerPort = transport.port;
+    return started;
+  };
+  /** The first one, or another one on what the last one leaves. */
+  const switchToNextNode = async (): Promise<void> => {
+    monitoring.setNode(undefined);
+    releaseClients(clients);
+    node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(startNode));
+  };
+  let stopped: Promise<void> | undefined;
+  const stop = (): Promise<void> => {
+    monitoring.stopping();
+    stopped ??= server
+      .close()
+      .then(() => node?.stop())
+      .finally(() => monitoring.close());
+    return stopped;
+  };
+  try {
+    await monitoring.listen(healthSocket);
+    // The ring hears the port from the start. No client can know it yet.
+    if (ways.port === 0) await server.listen();
+    await switchToNextNode();
+    if (ways.port !== 0) await server.listen();
+    monitoring.setNode(node);
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return {
+    port: server.port,
+    get peerPort() {
+      return peerPort;
+    },
+    stop,
+  };
+}
+
+/** Throws a ConfigError. */
+function usersOf(config: Config, { hashes, log }: System): Users {
+  const file = usersFile(config);
+  try {
+    const users = new Users(config, { hashes, log }, catalogue, file);
+    if (config.text('requirepass') !== '' && users.default.isOpen) {
+      log.warning('requirepass has no effect: the users say that default needs no password');
+    }
+    return users;
+  } catch (error) {
+    if (!(error instanceof RedisError)) throw error;
+    throw new ConfigError(error.message.replace(/^ERR /, ''));
+  }
+}
+
+/** Where clients come in. As in Redis, `port 0` beside another way means that one alone. */
+function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
+  const port = config.number('port');
+  const tlsPort = config.number('tls-port');
+  const hasSocket = config.text('unixsocket') !== '';
+  const loadTls = (): TlsOptions => {
+    const options = tlsOptions(config);
+    monitoring.tlsLoaded(options);
+    return options;
+  };
+  return {
+    binds: config.text('bind').split(' '),
+    ...((port > 0 || (tlsPort === 0 && !hasSocket)) && { port }),
+    ...(tlsPort > 0 && {
+      tls: { port: tlsPort, options: loadTls },
+    }),
+    ...(hasSocket && {
+      unixSocket: {
+        path: fileOf(config, 'unixsocket'),
+        mode: Number.parseInt(config.text('unixsocketperm'), 8),
+      },
+    }),
+  };
+}
+
+function storageAt(directory: string, system: System, salvages = false): BufferedStorage {
+  return new BufferedStorage(new LevelStorage(directory, system, { salvages }), system);
+}
+
+/** What an operator may not have meant. */
+function logOddities(config: Config, log: Log): void {
+  const directives = config.givenWithoutEffect;
+  if (directives.length > 0) log.notice('directives without effect here', { directives });
+  const files = redisDataIn(config);
+  if (files.length === 0) return;
+  log.warning('dir holds data of a Redis, which is not loaded: run DYN.LOAD to import it', {
+    files,
+  });
+}

@@ -1,0 +1,146 @@
+/**
+ * Runs the temporary node on which DYN.LOAD replays an append-only file. It is an ordinary single
+ * node without sockets, so a log that is larger than memory is replayed on disk.
+ */
+import { RedisError } from '../../base/errors.ts';
+import { nothing } from '../../base/later.ts';
+import type { Log, ProcessFacts, System } from '../../base/runtime/ports.ts';
+import { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
+import type { Sockets } from '../../cluster/transport/sockets.ts';
+import { type AofSupport, type ScratchNode, scratchDirectory } from '../../commands/aof-support.ts';
+import type { Command } from '../../commands/command.ts';
+import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { Users } from '../../commands/users.ts';
+import {
+  type DirectoryEntry,
+  listDirectory,
+  removeDirectory,
+} from '../../storage/engine/level/disk-files.ts';
+import type { Storage } from '../../storage/engine/storage.ts';
+import { ClientRegistry } from '../clients/client-registry.ts';
+import { Config } from '../config/config.ts';
+import { createNode, type Node, type NodePorts } from '../node/node.ts';
+import { peerTransportOptions } from '../node/peer-options.ts';
+
+export interface ScratchHost extends Pick<NodePorts, 'system' | 'version'> {
+  readonly directory: string;
+  facts(): ProcessFacts;
+  storageAt(directory: string, system: System): Storage;
+}
+
+const inheritedDirectives = [
+  'databases',
+  'cache-bytes',
+  'proto-max-bulk-len',
+  'hll-sparse-max-bytes',
+  'busy-reply-threshold',
+];
+
+const noSockets: Sockets = {
+  resolve: async () => [],
+  listen: async ({ port }) => ({ port, close: async () => {} }),
+  connect: () => ({
+    remoteHost: '',
+    isLoopback: true,
+    unsentBytes: 0,
+    write: nothing,
+    destroy: nothing,
+  }),
+};
+
+export class ScratchNodes implements AofSupport {
+  readonly #config: Config;
+  readonly #host: ScratchHost;
+  readonly #path: string;
+  #node: Promise<Node> | undefined;
+  #stopped: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(config: Config, host: ScratchHost) {
+    this.#config = config;
+    this.#host = host;
+    this.#path = `${host.directory}/${scratchDirectory}`;
+  }
+
+  /** Creates the real node. Stopping it also aborts a replay in progress. */
+  async createOwner(ports: NodePorts): Promise<Node> {
+    const node = await createNode(this.#config, { ...ports, aof: this });
+    // Only now that the node holds the lock on `dir` is it safe to clean up after a crash.
+    await removeDirectory(this.#path).catch(nothing);
+    return { ...node, stop: () => this.#close().then(() => node.stop()) };
+  }
+
+  list(directory: string): Promise<readonly DirectoryEntry[]> {
+    return listDirectory(`${this.#host.directory}/${directory}`);
+  }
+
+  async withScratchNode<T>(
+    commands: readonly Command[],
+    use: (node: ScratchNode) => Promise<T>,
+  ): Promise<T> {
+    if (this.#isClosed) throw new RedisError('ERR the server is shutting down');
+    if (this.#node !== undefined)
+      throw new RedisError('ERR an append-only file is already being loaded');
+    const config = new Config();
+    for (const name of inheritedDirectives) config.give(name, [this.#config.text(name)]);
+    config.give('appendfsync', ['no']);
+    this.#stopped = undefined;
+    this.#node = removeDirectory(this.#path).then(() => this.#start(config, commands));
+    try {
+      const { dispatch } = await this.#node;
+      const dumpPath = `${scratchDirectory}/${config.text('dbfilename')}`;
+      return await use({ dispatch, dumpPath, stop: () => this.#stop() });
+    } finally {
+      await this.#discard().finally(() => {
+        this.#node = undefined;
+      });
+    }
+  }
+
+  async #close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#node !== undefined) await this.#discard().catch(nothing);
+  }
+
+  async #discard(): Promise<void> {
+    try {
+      await this.#stop();
+    } finally {
+      await removeDirectory(this.#path);
+    }
+  }
+
+  async #stop(): Promise<void> {
+    this.#stopped ??= this.#node?.then((node) => node.stop(), nothing);
+    await this.#stopped;
+  }
+
+  #start(config: Config, commands: readonly Command[]): Promise<Node> {
+    const { version, facts, storageAt } = this.#host;
+    const system = { ...this.#host.system, log: scratchLog(this.#host.system.log) };
+    const clients = new ClientRegistry();
+    return createNode(config, {
+      system,
+      commands,
+      storage: storageAt(this.#path, system),
+      transport: new PeerTransport(noSockets, system, peerTransportOptions(config)),
+      clients,
+      traffic: clients,
+      pubsub: new PubSub(),
+      users: new Users(config, system, catalogue, undefined),
+      version,
+      clientPort: config.number('port'),
+      process: () => ({ ...facts(), configFile: '' }),
+      shutdown: nothing,
+      restart: async () => {},
+    });
+  }
+}
+
+/** Messages such as "ring founded" would read as if they came from the real node. */
+function scratchLog(log: Log): Log {
+  const verbose = (message: string, fields?: object): void =>
+    log.verbose(`AOF replay: ${message}`, fields);
+  return { debug: nothing, verbose, notice: verbose, warning: verbose };
+}

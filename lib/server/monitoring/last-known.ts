@@ -1,0 +1,32 @@
+import { nothing } from '../../base/later.ts';
+import { atMost, type Timers } from '../../base/runtime/ports.ts';
+
+/** Maximum time that a scrape waits for peers. */
+export const refreshWaitMs = 100;
+
+/**
+ * A value whose source may hang or fail. Metrics matter most at exactly those times, so a scrape
+ * falls back to the previous value. At most one refresh is in flight.
+ */
+export class LastKnown<T> {
+  readonly #timers: Timers;
+  #value: T | undefined;
+  #refreshing: Promise<void> | undefined;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  /** Resolves to undefined until `read` has succeeded once. */
+  async refresh(read: () => Promise<T>): Promise<T | undefined> {
+    this.#refreshing ??= read()
+      .then((value) => {
+        this.#value = value;
+      }, nothing)
+      .finally(() => {
+        this.#refreshing = undefined;
+      });
+    await atMost(this.#timers, refreshWaitMs, this.#refreshing);
+    return this.#value;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The HTTP routes for probes and for Prometheus. Probes read only state held in memory, so they
+ * never wait for a peer or the disk.
+ */
+import { protectedMode } from '../clients/admission.ts';
+import { exposition } from './exposition.ts';
+import type { Snapshot } from './snapshot.ts';
+
+export interface Monitored {
+  /** Undefined if the node is ready for clients. */
+  notReadyReason(): string | undefined;
+  /** True if protected mode refuses clients from other machines. */
+  isProtected(): boolean;
+  snapshot(): Promise<Snapshot>;
+}
+
+export interface HttpRequest {
+  readonly method: string;
+  readonly url: string;
+  readonly isLocal: boolean;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly text: string;
+}
+
+interface Route {
+  /** Served to other machines even in protected mode. */
+  readonly isPublic?: true;
+  respond(monitored: Monitored): HttpResponse | Promise<HttpResponse>;
+}
+
+const routes = new Map<string, Route>([
+  // A refused liveness probe would make an orchestrator restart a working process.
+  ['/livez', { isPublic: true, respond: () => ({ status: 200, text: 'alive' }) }],
+  ['/readyz', { respond: readiness }],
+  ['/health', { respond: health }],
+  ['/metrics', { respond: metrics }],
+]);
+
+export async function respond(request: HttpRequest, monitored: Monitored): Promise<HttpResponse> {
+  const [path = ''] = request.url.split('?');
+  const route = routes.get(path.replace(/\/$/, ''));
+  if (!route?.isPublic && !request.isLocal && monitored.isProtected()) {
+    return { status: 403, text: protectedMode };
+  }
+  if (request.method !== 'GET' && request.method !== 'HEAD') {
+    return { status: 405, headers: { allow: 'GET, HEAD' }, text: 'method not allowed' };
+  }
+  if (route === undefined) {
+    return { status: 404, text: `not found; available paths: ${[...routes.keys()].join(', ')}` };
+  }
+  return route.respond(monitored);
+}
+
+function readiness(monitored: Monitored): HttpResponse {
+  const reason = monitored.notReadyReason();
+  return reason === undefined
+    ? { status: 200, text: 'ready' }
+    : { status: 503, text: `not ready: ${reason}` };
+}
+
+/** Readiness with fixed bodies, which load balancers may match. */
+function health(monitored: Monitored): HttpResponse {
+  const { status } = readiness(monitored);
+  return { status, text: status === 200 ? 'serving' : 'not serving' };
+}
+
+async function metrics(monitored: Monitored): Promise<HttpResponse> {
+  const { type, text } = await exposition(await monitored.snapshot());
+  return { status: 200, headers: { 'content-type': type }, text };
+}

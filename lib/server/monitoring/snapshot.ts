@@ -1,0 +1,30 @@
+/** The data from which one response to `/metrics` is rendered. */
+import type { MemberView } from '../../commands/ports.ts';
+import type { KeyCounts } from '../../commands/server/info.ts';
+import type { Measures } from '../../commands/server/measures.ts';
+
+/** A running process returns to `starting` when DYN.RING JOIN restarts its node. */
+export const phases = ['starting', 'running', 'stopping'] as const;
+export type Phase = (typeof phases)[number];
+
+export interface NodeSnapshot extends Omit<Measures, 'countKeys'> {
+  readonly members: readonly Pick<MemberView, 'id' | 'name' | 'state'>[];
+  /** Non-empty databases, as in INFO keyspace. */
+  readonly keyspace: readonly KeyCounts[];
+  readonly hintQuotaBytes: number;
+  readonly cacheLimitBytes: number;
+}
+
+export interface Snapshot {
+  readonly version: string;
+  readonly phase: Phase;
+  readonly isReady: boolean;
+  readonly startedAtMs: number;
+  readonly eventLoopBusyMs: number;
+  readonly heapUsedBytes: number;
+  readonly heapLimitBytes: number;
+  /** Undefined without TLS. */
+  readonly certificateExpiresAtMs: number | undefined;
+  /** Undefined unless the phase is `running`. */
+  readonly node: NodeSnapshot | undefined;
+}

@@ -1,0 +1,116 @@
+/** Puts the commands on top of the other parts: what they need of them (commands/ports.ts). */
+
+import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
+import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import { EditLines } from '../../commands/edit-lines.ts';
+import { keyEvents } from '../../commands/notifier.ts';
+import type { RingChanges as Changes, Ports } from '../../commands/ports.ts';
+import type { Saves } from '../../commands/saves.ts';
+import { contextCodec } from '../../model/causal/context.ts';
+import type { Unit } from '../../replication/transactions/unit.ts';
+import { parseDataKey } from '../../storage/engine/keys.ts';
+import { placeOfStorageKey } from '../../storage/records/place.ts';
+import type { Anatomy } from './anatomy.ts';
+import { dynamoFields, persistenceFields } from './dynamo-info.ts';
+import type { NodePorts } from './node.ts';
+
+/** Keys that are made to agree with their elements at a time: a split may leave thousands. */
+const revivalsMax = 32;
+
+/** Also tells which keys expire: every owner finds out, the first one that is up tells. */
+export function dispatcherOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Dispatcher {
+  const { coordination, replica, sweeper } = anatomy;
+  const { coordinator } = coordination.operations;
+  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports, saves), ports.commands);
+  sweeper.onExpired = ({ storageKey }) => {
+    if (!dispatch.notifier.isOn) return;
+    const { db, key } = parseDataKey(storageKey);
+    if (coordinator.coordinatorOf(db, [key]) === 'here') {
+      dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
+    } else dispatch.notifier.mayMiss('expiryLeftToOthers');
+  };
+  const revivals = new WeightedGate(revivalsMax);
+  sweeper.onHidden = ({ storageKey }) => {
+    const { db, key } = parseDataKey(storageKey);
+    const unit = (one: Unit): void => one.revive(db, key);
+    const { units } = coordination.operations;
+    const head = placeOfStorageKey(storageKey);
+    const again = (): void => replica.drafts.lookAgain(head);
+    // No client has asked to end the key, so no acknowledged element may be overlooked.
+    const { n, r, w } = coordinator.quorum(db);
+    const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;
+    const revive = async (): Promise<void> => units.run({ keys: [{ db, key }], r: asked }, unit);
+    revivals.run(1, revive).catch(again);
+  };
+  return dispatch;
+}
+
+function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
+  const { system, config, longWaits, topology, coordination, readiness, sweeper } = anatomy;
+  const { counts, losses, ringClock, founding } = anatomy;
+  const { operations, delegation, refusals } = coordination;
+  return {
+    ...ports,
+    files: ports.storage.files,
+    saves,
+    editLines: new EditLines((db, key) => coordination.storedBytes(db, key)),
+    system,
+    timeUs: () => ringClock.timeUs(),
+    settings: config,
+    longWaits,
+    get units() {
+      return operations.units;
+    },
+    otherScripts: coordination.scripts,
+    libraryNames: anatomy.libraryNames,
+    waits: operations.waits,
+    parcels: operations.parcels,
+    coordinator: operations.coordinator,
+    contexts: contextCodec(topology.identity.ringKey, system.hashes),
+    runId: system.random.bytes(20).toString('hex'),
+    ring: () => coordination.ring(),
+    members: coordination.members,
+    slotMap: () => coordination.slotMaps.current(),
+    keysInSlot: (slot) => coordination.keysInSlot(slot),
+    lastLife: (db, key) => coordination.lastLife(db, key),
+    changes: changesOf(anatomy, ports),
+    prefetch: (keys) => coordination.prefetch(keys),
+    goesOn: () => coordination.goesOn(),
+    refusal: () => founding.refusal ?? refusals.current,
+    diskRefusal: coordination.fullDisks.refusal.bind(coordination.fullDisks),
+    outage: () => readiness.outage,
+    get severalMembers() {
+      return !operations.isAlone;
+    },
+    wayChanges: () => coordination.wayChanges,
+    holdBack: coordination.holdBack,
+    stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
+    delegate: (peer, body) => delegation.send(peer, body),
+    persistence: () => persistenceFields(anatomy, saves),
+    dynamo: () => dynamoFields(anatomy, ports.process().eventLoopDelayP99Ms),
+    damagedRecords: () => anatomy.store.corruptRecords + anatomy.store.lostRecords,
+    expiredKeys: () => sweeper.expiredKeys,
+    resetStatistics: () => {
+      counts.reset();
+      losses.forget();
+      sweeper.expiredKeys = 0;
+    },
+  };
+}
+
+function changesOf(
+  { coordination, founding }: Pick<Anatomy, 'coordination' | 'founding'>,
+  ports: Pick<NodePorts, 'restart'>,
+): Changes {
+  const { changes } = coordination.membership;
+  return {
+    join: async (host, port) => {
+      await founding.joinAnother({ host, port });
+      await ports.restart();
+    },
+    leave: (node) => changes.leave(node),
+    weight: (node, weight) => changes.weight(node, weight),
+    remove: (node, force) => changes.remove(node, force),
+    plan: (change) => changes.plan(change),
+  };
+}

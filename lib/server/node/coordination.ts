@@ -1,0 +1,366 @@
+/**
+ * What it takes to speak for N members: which are there, what each owns, what goes where, and what
+ * moves when that changes.
+ */
+import type { Later } from '../../base/later.ts';
+import { pause, type Timer } from '../../base/runtime/ports.ts';
+import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
+import type { Membership } from '../../cluster/membership/membership.ts';
+import { RingPeers } from '../../cluster/pubsub/ring-peers.ts';
+import type { Ring } from '../../commands/ports.ts';
+import type { Stamp } from '../../model/causal/record.ts';
+import { keysInSlot, OwnSlots } from '../../replication/coordinator/own-slots.ts';
+import { Movement } from '../../replication/handoff/movement.ts';
+import {
+  type KnownScripts,
+  ScriptExchange,
+} from '../../replication/transactions/script-exchange.ts';
+import type { Anatomy } from './anatomy.ts';
+import { ClientEndpoints } from './client-endpoints.ts';
+import { DatabaseCount } from './database-count.ts';
+import { Delegation } from './delegation.ts';
+import { Healing } from './healing.ts';
+import { Operations } from './operations.ts';
+import { Refusals } from './refusals.ts';
+import { makeRingParts, type RingParts, silenceMsOf } from './ring-parts.ts';
+import { leastW } from './ring-settings.ts';
+import { ringStatus } from './ring-status.ts';
+import { RingTime } from './ring-time.ts';
+import { adviseOnSize } from './size-advice.ts';
+
+type Needed = Omit<Anatomy, 'clock' | 'coordination' | 'founding' | 'readiness'>;
+
+/** Part of the 9 s that a clean stop may take. */
+const giveAwayMsMax = 1000;
+const lookMs = 10;
+const leavePeriodMs = 500;
+const clocksPeriodMs = 100;
+const databasesPeriodMs = 500;
+
+export class Coordination {
+  readonly membership: Membership;
+  readonly operations: Operations;
+  readonly refusals: Refusals;
+  readonly delegation: Delegation;
+  readonly slotMaps: SlotMaps;
+  readonly healing: Healing;
+  readonly scripts: ScriptExchange;
+  readonly #needed: Needed;
+  readonly #parts: RingParts;
+  readonly #databases: DatabaseCount;
+  readonly #time: RingTime;
+  readonly #pubsubPeers: RingPeers;
+  readonly #movement: Movement;
+  #timers: readonly Timer[] = [];
+
+  static async create(needed: Needed): Promise<Coordination> {
+    let made: Coordination | undefined;
+    const databases = new DatabaseCount(needed);
+    const endpoints = new ClientEndpoints(needed.config, needed.topology.selfId);
+    const parts = await makeRingParts(needed, {
+      databases,
+      endpoints,
+      diskWentBack: () => {
+        if (made !== undefined) made.#movement.fillAnew();
+      },
+      hasCaughtUp: () => made === undefined || made.operations.catchUp.isOver,
+      isClockWrong: () => made !== undefined && made.#time.refusal !== undefined,
+    });
+    made = new Coordination(needed, parts, databases, endpoints);
+    await made.operations.parcels.restore();
+    return made;
+  }
+
+  private constructor(
+    needed: Needed,
+    parts: RingParts,
+    databases: DatabaseCount,
+    endpoints: ClientEndpoints,
+  ) {
+    const { topology, transport, system, slotCounts } = needed;
+    const { membership, ring } = parts;
+    this.#needed = needed;
+    this.#parts = parts;
+    this.#databases = databases;
+    this.membership = membership;
+    this.#time = new RingTime(needed.ringClock, ring, topology, system.log);
+    this.refusals = new Refusals({
+      ...{ topology, time: this.#time },
+      standing: membership.standing,
+      exchange: membership.exchange,
+      isEmptying: () => this.#movement.isEmptying,
+    });
+    this.slotMaps = new SlotMaps(ring, endpoints);
+    this.operations = new Operations(parts, {
+      topology,
+      ownSlots: slotCounts && new OwnSlots(this.slotMaps, slotCounts),
+      refuse: (from, service) => this.refusals.check(from, service),
+    });
+    this.delegation = new Delegation(parts);
+    this.healing = new Healing(parts, {
+      trees: needed.trees,
+      dead: needed.sweeper.dead,
+      refuse: (peer) => this.refusals.check(peer, 'read'),
+      mayBeOld: () => this.#movement.mayBeOld,
+      isAtRest: () => !topology.isChanging && !ring.isDisputed,
+      holders: () => [topology.selfId, ...membership.others().values()],
+      isQuietSince: (atMs) => this.#movement.isQuietSince(atMs),
+    });
+    this.#movement = new Movement(parts, topology, {
+      leastW: () => leastW(needed.config, topology.identity.n),
+      hasTwin: () => membership.standing.refusal !== undefined,
+      hasRetired: () => parts.retirement.isOver,
+      heldByAll: (owners, records) => this.healing.heldByAll(owners, records),
+    });
+    this.scripts = new ScriptExchange(transport, {
+      others: () => membership.others().values(),
+      isUp: (id) => membership.verdict(id) !== 'down',
+      refuse: (from) => this.refusals.check(from, 'read'),
+    });
+    this.#pubsubPeers = new RingPeers(transport, system, needed.pubsub, {
+      ids: () => membership.others().values(),
+      isMember: (id) => topology.isKnown(id),
+      isUp: (id) => membership.verdict(id) !== 'down',
+    });
+    topology.onChange(() => this.#follow());
+  }
+
+  /** Whether operations may take the time of a network. */
+  get severalMembers(): boolean {
+    return !this.operations.isAlone;
+  }
+
+  /** See `Succession`; a node that is alone is overtaken by no other. */
+  stoodStillSince(sinceMs: number): boolean {
+    return this.severalMembers && this.#parts.succession.stoodStillSince(sinceMs);
+  }
+
+  /** See `Succession`. */
+  goesOn(): void {
+    if (this.severalMembers) this.#parts.succession.goesOn();
+  }
+
+  get holdBack(): HoldBack {
+    return this.#parts.holdBack;
+  }
+
+  /** See `Ports.wayChanges`. */
+  get wayChanges(): number {
+    const { ring, succession, terms } = this.#parts;
+    return ring.changes + succession.changes + terms.changes;
+  }
+
+  /** This node against its peers, ms. */
+  get clockOffsetMs(): number {
+    return this.#needed.ringClock.offsetMs;
+  }
+
+  get membersUp(): number {
+    const { ring } = this.#parts;
+    return ring.active.filter((member) => ring.verdict(member) === 'up').length;
+  }
+
+  get fullDisks(): RingParts['fullDisks'] {
+    return this.#parts.fullDisks;
+  }
+
+  /** What the members can do together, and which of them can be reached. */
+  get members(): Pick<RingView, 'active' | 'allCan' | 'requireAll' | 'outdated' | 'takesWrites'> {
+    return this.#parts.ring;
+  }
+
+  /** Whether this node and each member that is up can ask each other. */
+  get isFound(): boolean {
+    const { ring, membership } = this.#parts;
+    return ring.others.every(
+      (member) => ring.stateOf(member) === 'down' || membership.health.isMutual(member),
+    );
+  }
+
+  /** As DYN.RING shows it. */
+  ring(): Ring {
+    return ringStatus(this.#parts.ring, this.#needed.topology, this.membership.gossip);
+  }
+
+  /** What this node holds of a slot of database 0, for cluster clients. */
+  keysInSlot(slot: number): Later<number> {
+    const { slotCounts, scanner } = this.#needed;
+    return slotCounts === undefined ? 0 : keysInSlot(slotCounts, scanner, slot);
+  }
+
+  /**
+   * 0: none since the last flush. In a ring of several, dead keys are remembered for longer than
+   * any client watches them.
+   */
+  lastLife(db: number, key: Buffer): Stamp {
+    const { replica, locator } = this.#parts;
+    if (this.severalMembers) return 0;
+    const last = replica.pastLives.lastOf(locator.locate(db, key));
+    return last > replica.flushed.of(db) ? last : 0;
+  }
+
+  /**
+   * Settles once another member remembers the process that left a marker of a clean stop; a node
+   * that is alone vouches for itself.
+   */
+  vouchFor(bootNonce: number): Later<void> {
+    if (!this.severalMembers) return undefined;
+    const others = [...this.membership.others().values()];
+    return this.membership.nonces.remembers(bootNonce, others);
+  }
+
+  /** The size of the newest row of a key at this node; undefined: it is not in memory. */
+  storedBytes(db: number, key: Buffer): number | undefined {
+    const { replica, locator } = this.#parts;
+    return replica.rows.find(locator.locate(db, key))?.length;
+  }
+
+  /** Reads ahead what this node holds of the keys that clients ask for next. */
+  prefetch(keys: readonly Buffer[]): void {
+    const { replica, locator } = this.#parts;
+    replica.prefetch(locator.hashAhead(keys));
+  }
+
+  /**
+   * Serves peers; settles once those that are there are known to be, and their time, or after a
+   * moment. `serve` runs the batches that they send.
+   */
+  async start(serve: (batch: Buffer) => Later<Buffer>, known: KnownScripts): Promise<void> {
+    const { lastMessages, succession, system } = this.#parts;
+    if (this.#needed.topology.isRefilling) await this.#movement.resumeEmptying();
+    this.operations.start();
+    succession.serve();
+    lastMessages.start();
+    this.scripts.start(known);
+    this.#pubsubPeers.start();
+    this.delegation.serve(serve, (from) => this.refusals.check(from, 'coordinate'));
+    this.#followHealth();
+    this.membership.start();
+    this.#movement.start();
+    this.healing.start();
+    this.#timers = [
+      system.timers.every(leavePeriodMs, () => this.#leaveWhenDone()),
+      system.timers.every(clocksPeriodMs, () => this.#time.compare()),
+      system.timers.every(databasesPeriodMs, () => void this.#reconcileDatabases()),
+    ];
+    adviseOnSize(this.#parts);
+    await this.#firstVerdicts();
+    this.#movement.judged();
+    this.#time.begin();
+    this.#time.compare();
+    await this.#reconcileDatabases();
+    await succession.start();
+  }
+
+  async #reconcileDatabases(): Promise<void> {
+    const before = this.#databases.current;
+    await this.#databases.reconcile({
+      allCanGrow: () => this.#parts.ring.allCan('more-databases'),
+      countKeys: (db) => this.operations.coordinator.counts(db, 'whole ring'),
+    });
+    if (this.#databases.current > before) this.membership.health.pingAll();
+  }
+
+  async stop(): Promise<void> {
+    const { succession, transport } = this.#parts;
+    await this.#givenAway();
+    await succession.stop();
+    for (const timer of this.#timers) timer.cancel();
+    if (this.#mayGo()) await this.membership.left();
+    this.membership.stop();
+    // What is under way to a silent peer ends with the links, not with its deadline.
+    const ended = Promise.all([this.#movement.stop(), this.healing.stop()]);
+    await transport.stop();
+    await ended;
+  }
+
+  #followHealth(): void {
+    const { ring, transport } = this.#parts;
+    const { health } = this.membership;
+    health.onUp((member) => {
+      ring.changed();
+      this.#movement.peerBack(member);
+      this.healing.peerBack(member);
+      this.scripts.peerUp(ring.idOf(member));
+    });
+    health.onDown((_, id) => {
+      ring.changed();
+      this.#pubsubPeers.peerDown(id);
+      this.operations.peerDown(id);
+      transport.giveUp(id);
+    });
+  }
+
+  /** The layouts, or how far a member is with them, have changed. */
+  #follow(): void {
+    if (this.operations.isAlone && !this.#needed.topology.isAlone) this.#keepTrees();
+    this.operations.follow();
+    if (this.#needed.topology.isChanging) this.#pubsubPeers.ringChanged();
+    this.#pubsubPeers.forgetRemoved();
+  }
+
+  /** What was written while no member could ask for it is read for them once. */
+  #keepTrees(): void {
+    const { trees, store } = this.#needed;
+    if (!trees.keep()) return;
+    trees.doubt();
+    store.recount();
+  }
+
+  /**
+   * Whether this node is in no layout any more and keeps no hint. The new owners have filled
+   * themselves by then, so what it still holds are spare copies.
+   */
+  #mayGo(): boolean {
+    return this.#isOut() && this.#needed.hints.pending === 0;
+  }
+
+  #isOut(): boolean {
+    const { topology } = this.#needed;
+    return !topology.isChanging && !topology.isActive(topology.selfId);
+  }
+
+  /**
+   * A node that leaves gives its hints away before it stops: else the members wait for it. Any node
+   * tells an owner that has just started what its clients have got: else that is put back.
+   */
+  async #givenAway(): Promise<void> {
+    const { system, hints } = this.#needed;
+    for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
+      const hasHints = this.#isOut() && hints.pending > 0;
+      if (!hasHints && !this.operations.parcels.hasUnheardNews) return;
+      await pause(system.timers, lookMs);
+    }
+  }
+
+  /** Hands the spare copies over too, unless the members have forgotten this node. */
+  #leaveWhenDone(): void {
+    const isDone = !this.#movement.isPending || this.membership.isForgotten;
+    if (this.#mayGo() && isDone) void this.membership.left();
+  }
+
+  /**
+   * A member that is only busy may decide in this node's stead, so it is waited for as long as any
+   * other member would.
+   */
+  #firstVerdicts(): Promise<void> {
+    const { ring, system } = this.#parts;
+    const silenceMs = silenceMsOf(this.#needed);
+    const endAtMs = system.clock.monotonicMs() + silenceMs;
+    // Where this process is slow its links are ready late, and the clock says little before that.
+    let looksLeft = silenceMs / lookMs;
+    return new Promise((settle) => {
+      const look = (): void => {
+        const isComplete = ring.active.every((member) => !ring.isDown(member));
+        const isAlone = ring.others.every((member) => ring.isDown(member));
+        looksLeft -= 1;
+        const isLate = system.clock.monotonicMs() >= endAtMs && (!isAlone || looksLeft < 0);
+        if ((isComplete && this.#time.isKnown) || isLate) settle();
+        else system.timers.after(lookMs, look);
+      };
+      look();
+    });
+  }
+}

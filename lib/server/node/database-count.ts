@@ -1,0 +1,136 @@
+/**
+ * Applies the `databases` directive to existing data.
+ *
+ * All members serve the same number of databases, because FLUSHALL and SAVE on any member must
+ * cover every key. A member configured with more raises the count, and the others adopt it from its
+ * pings. Each member stores the count in its identity. Only a single node can lower it, at startup:
+ * a member of a ring cannot know that an unreachable peer has no keys in the removed databases.
+ *
+ * Invariant: every database that holds keys can be selected.
+ */
+import { RedisError, StoreError } from '../../base/errors.ts';
+import { type Later, nothing } from '../../base/later.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import { functionsDb } from '../../commands/function-cache.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { databasesMax } from '../../storage/records/flush-stamps.ts';
+import { tallyHints, tallyLive } from '../../storage/records/tallies.ts';
+import { sealFlushStamps } from '../../storage/replica/flushes.ts';
+import { type Config, ConfigError } from '../config/config.ts';
+import { checkDatabaseQuorums } from '../config/database-quorums.ts';
+import type { Anatomy } from './anatomy.ts';
+
+type Dependencies = Pick<Anatomy, 'config' | 'replica' | 'store' | 'system' | 'topology'>;
+
+/** Validates the directive at startup and lowers the count if possible. Throws a ConfigError. */
+export function openDatabases(config: Config, topology: Topology, store: Store): void {
+  const { databases: stored, n } = topology.identity;
+  const requested = requestedCount(config, topology);
+  const lowers = requested < stored && topology.isSole && store.tally(tallyHints) === 0;
+  const used = usedCount(store, stored);
+  if (lowers && used > requested) {
+    throw new ConfigError(
+      `databases is ${requested} in the configuration, but database ${used - 1} has keys: ` +
+        `start with databases ${used} or more, and move or delete them first`,
+    );
+  }
+  checkDatabaseQuorums(config, { n, databases: lowers ? requested : Math.max(requested, stored) });
+  if (lowers) topology.setDatabases(requested);
+}
+
+/** The directive's default never lowers the count, and never changes that of a whole ring. */
+function requestedCount(config: Config, { identity, isSole }: Topology): number {
+  const configured = Number(config.configured('databases'));
+  if (config.isGiven('databases')) return configured;
+  return isSole ? Math.max(configured, identity.databases) : identity.databases;
+}
+
+/** The smallest count that covers all keys on this node. Function libraries are not keys. */
+function usedCount(store: Store, databases: number): number {
+  let count = Math.max(databases, functionsDb);
+  while (count > 0 && store.tally(tallyLive(count - 1)) <= 0) count -= 1;
+  return count;
+}
+
+export interface RingQueries {
+  /** False while a member runs a version that would ignore flushes of added databases. */
+  allCanGrow(): boolean;
+  /** Counts the keys of a database on all members. */
+  countKeys(db: number): Later<{ readonly keys: number; readonly mayBeMore?: boolean }>;
+}
+
+/** Raises the count of a running node, and publishes it as the effective value of `databases`. */
+export class DatabaseCount {
+  readonly #node: Dependencies;
+  readonly #warnings = new Set<string>();
+  #requested: number;
+  #isCountingFunctions = false;
+
+  constructor(node: Dependencies) {
+    this.#node = node;
+    this.#requested = requestedCount(node.config, node.topology);
+    this.#publish(this.current);
+  }
+
+  get current(): number {
+    return this.#node.topology.identity.databases;
+  }
+
+  /** Does nothing unless `count` is higher. It is logged ahead of any write to a new database. */
+  raiseTo(count: number): void {
+    if (count <= this.current) return;
+    const { replica, store, system, topology } = this.#node;
+    system.log.notice('raised the number of databases', { from: this.current, to: count });
+    store.write(sealFlushStamps(replica.flushed, system)).listen(nothing, nothing);
+    topology.setDatabases(count);
+    this.#publish(count);
+  }
+
+  /** Applies the directive once the ring allows it. Call before serving, and then periodically. */
+  async reconcile(ring: RingQueries): Promise<void> {
+    // Earlier versions let a node without the directive write beyond the count of its ring.
+    const used = usedCount(this.#node.store, this.current);
+    const target = Math.max(this.#requested, used);
+    if (target <= this.current) return;
+    if (!ring.allCanGrow()) {
+      this.#publish(Math.max(this.current, used));
+      this.#warnOnce('databases will be raised once all members run this version');
+      return;
+    }
+    this.raiseTo(Math.min(target, functionsDb));
+    if (target > functionsDb && !this.#isCountingFunctions) await this.#addLastDatabase(ring);
+  }
+
+  /** Function libraries are stored in the last database, so clients get it only if it is empty. */
+  async #addLastDatabase(ring: RingQueries): Promise<void> {
+    this.#isCountingFunctions = true;
+    try {
+      const { keys, mayBeMore } = await ring.countKeys(functionsDb);
+      if (keys > 0) {
+        this.#requested = functionsDb;
+        this.#warnOnce(`databases is limited to ${functionsDb} because functions are stored`);
+      } else if (mayBeMore !== true) this.raiseTo(databasesMax);
+    } catch (error) {
+      // The next call tries again.
+      if (!(error instanceof RedisError || error instanceof StoreError)) throw error;
+    } finally {
+      this.#isCountingFunctions = false;
+    }
+  }
+
+  #publish(count: number): void {
+    const { config } = this.#node;
+    config.override('databases', String(count));
+    if (config.isGiven('databases') && this.#requested < count) {
+      this.#warnOnce('the ring has more databases than configured; this node serves all of them');
+    }
+  }
+
+  #warnOnce(message: string): void {
+    if (this.#warnings.has(message)) return;
+    this.#warnings.add(message);
+    const { config, system } = this.#node;
+    const configured = Number(config.configured('databases'));
+    system.log.warning(message, { configured, databases: config.number('databases') });
+  }
+}

@@ -1,0 +1,77 @@
+/** Commands that run at the node that owns their keys: sent there in a batch, and run here. */
+import type { RedisError } from '../../base/errors.ts';
+import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
+import { whileAwaited } from '../../replication/coordinator/common/deadlines.ts';
+import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import { peerKinds } from '../../replication/coordinator/common/peer-kinds.ts';
+import { refuseElsewhere } from '../../replication/coordinator/common/routes.ts';
+import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
+import type { RingParts } from './ring-parts.ts';
+
+type Needed = Pick<
+  Parts,
+  'catchUp' | 'counts' | 'ring' | 'settings' | 'succession' | 'system' | 'transport' | 'underWay'
+> &
+  Pick<RingParts, 'sentUnits'>;
+
+/** Commands of one batch wait for each other where they touch one key. */
+const roundsOfBatch = 4;
+
+export class Delegation {
+  readonly #parts: Needed;
+
+  constructor(parts: Needed) {
+    this.#parts = parts;
+  }
+
+  send(peer: PeerId, body: Buffer): Later<Buffer> {
+    const { transport, counts } = this.#parts;
+    counts.forwards += 1;
+    const answer = transport
+      .call(peer, peerKinds.delegate, body, this.#awaitedMs())
+      .then(undefined, (error: unknown) => {
+        if (!(error instanceof PeerError)) throw error;
+        if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
+        throw new Unanswered(error, 'the coordinator of these keys');
+      });
+    return this.#begun().watchSent(answer);
+  }
+
+  /** One that does not run the batch any more may go by a newer layout: its keys have moved. */
+  #refused(peer: PeerId, refusal: RedisError): Later<Buffer> {
+    const { ring, catchUp } = this.#parts;
+    const member = ring.numberOf(peer);
+    if (refusal.code !== 'not-coordinator' || member === undefined) throw refusal;
+    const answer = new Deferred<Buffer>();
+    const refuse = (): void => answer.fail(refusal);
+    outcomeOf(() => catchUp(member), refuse, refuse);
+    return answer;
+  }
+
+  /** Runs batches of peers from now on. `refuse` throws if a peer may not send any. */
+  serve(run: (batch: Buffer) => Later<Buffer>, refuse: (from: PeerId) => void): void {
+    const { transport, succession, system } = this.#parts;
+    transport.handle(peerKinds.delegate, (message) => {
+      const { from, body } = message;
+      refuse(from);
+      refuseElsewhere(this.#parts, message);
+      if (succession.isServing) return this.#begun().watch(run(body));
+      const batch = Buffer.from(body);
+      const begin = (): Later<Buffer> => this.#begun().watch(run(batch));
+      return succession.run(whileAwaited(system, this.#awaitedMs(), begin));
+    });
+  }
+
+  /** How long the sender of a batch waits for its answer. */
+  #awaitedMs(): number {
+    return this.#parts.settings().timeoutMs * roundsOfBatch;
+  }
+
+  /** What counts a batch that was begun. Without units of work it goes by its sender's routes. */
+  #begun(): UnderWay {
+    const { ring, sentUnits, underWay } = this.#parts;
+    return ring.allCan('units') ? sentUnits : underWay;
+  }
+}

@@ -1,0 +1,140 @@
+/** The sections of INFO that speak of the floors below the commands: `dynamo` and `persistence`. */
+import type { InfoFields } from '../../commands/ports.ts';
+import type { Saves } from '../../commands/saves.ts';
+import type { StoreState } from '../../storage/engine/store.ts';
+import { tallyDeleted, tallyExpired } from '../../storage/records/tallies.ts';
+import type { Anatomy } from './anatomy.ts';
+
+type Shown = Pick<
+  Anatomy,
+  | ('system' | 'topology' | 'store' | 'replica' | 'hints' | 'sweeper' | 'counts' | 'background')
+  | ('coordination' | 'readiness' | 'losses')
+>;
+
+export function dynamoFields(anatomy: Shown, eventLoopDelayP99Ms: number): InfoFields {
+  return [
+    ['serving', anatomy.readiness.isServing ? 1 : 0],
+    ...memberFields(anatomy),
+    ...hintFields(anatomy),
+    ...operationFields(anatomy),
+    ...syncFields(anatomy),
+    ...recordFields(anatomy),
+    ['clock_offset_ms', anatomy.coordination.clockOffsetMs],
+    ['background_throttle', Math.round(anatomy.background.pauseMs)],
+    ['event_loop_delay_p99_ms', eventLoopDelayP99Ms.toFixed(2)],
+  ];
+}
+
+function memberFields({ coordination, topology }: Shown): InfoFields {
+  const { identity, reading, selfId, isChanging, newest } = topology;
+  const { members } = coordination.ring();
+  const { gossip, exchange } = coordination.membership;
+  const self = members.find(({ id }) => id === selfId);
+  const { n, r, w } = coordination.operations.coordinator.quorum(0);
+  return [
+    ['node_id', identity.nodeId.toString('hex')],
+    ['node_name', self?.name ?? ''],
+    ['cluster_name', identity.clusterName],
+    ['zone', self?.zone ?? ''],
+    ['weight', self?.weight ?? 0],
+    ['ring_version', newest.version],
+    ['ring_transition', isChanging ? newest.version : 0],
+    ['layout_conflict', exchange.hasConflict ? 1 : 0],
+    ['members', reading.members.length],
+    ['members_up', coordination.membersUp],
+    ['members_outdated', coordination.members.outdated],
+    ['suspicions_refuted', gossip.refuted],
+    ['partitions_owned', self?.partitions ?? 0],
+    ['partitions_first', self?.first ?? 0],
+    ['quorum_n', n],
+    ['quorum_r', r],
+    ['quorum_w', w],
+  ];
+}
+
+function hintFields({ hints, counts, system }: Shown): InfoFields {
+  const { oldestAtMs } = hints;
+  return [
+    ['hints_pending', hints.pending],
+    ['hints_load_bearing', hints.loadBearing],
+    ['hints_bytes', hints.bytes],
+    ['hints_delivered', counts.hintsDelivered],
+    ['hint_oldest_age_ms', oldestAtMs === 0 ? 0 : Math.max(0, system.clock.wallMs() - oldestAtMs)],
+  ];
+}
+
+function operationFields({ replica, counts }: Shown): InfoFields {
+  return [
+    ['read_repairs', counts.readRepairs],
+    ['reads', counts.reads],
+    ['reads_with_siblings', replica.plainReader.readsWithSiblings],
+    ['writes', counts.writes],
+    ['writes_sloppy', counts.writesSloppy],
+    ['writes_uncertain', counts.writesUncertain],
+    ['second_rounds', counts.secondRounds],
+    ['forwards', counts.forwards],
+    ['elements_returned', counts.elementsReturned],
+    ['read_quorum_failures', counts.readFailures],
+    ['write_quorum_failures', counts.writeFailures],
+  ];
+}
+
+function syncFields({ counts, coordination }: Shown): InfoFields {
+  const { sync } = counts;
+  const { oldestCleanAgeMs, treesRebuilding } = coordination.healing;
+  return [
+    ['sync_exchanges', sync.exchanges],
+    ['sync_records_sent', sync.recordsSent],
+    ['sync_records_repaired', sync.recordsRepaired],
+    ['sync_oldest_clean_age_ms', oldestCleanAgeMs],
+    ['trees_rebuilding', treesRebuilding],
+  ];
+}
+
+function recordFields(anatomy: Shown): InfoFields {
+  const { topology, store, losses, replica, hints, coordination, sweeper } = anatomy;
+  return [
+    ['records', store.records - hints.pending],
+    ['tombstones', store.tally(tallyDeleted) + store.tally(tallyExpired)],
+    ['tombstones_reaped', coordination.healing.reaped + sweeper.forgotten],
+    ['lost_records', store.lostRecords + losses.earlier],
+    ['corrupt_records', store.corruptRecords],
+    ['transfer_partitions_pending', topology.pending.length],
+    ['storage_state', stateOf(anatomy)],
+    ['storage_bytes', store.sizeBytes()],
+    ['storage_compacting', store.isCompacting ? 1 : 0],
+    ['disk_full', store.space.isFull ? 1 : 0],
+    ['disk_free_bytes', Number.isFinite(store.space.freeBytes) ? store.space.freeBytes : -1],
+    ['disk_reserve_bytes', store.space.reserveBytes],
+    ['cache_used_bytes', replica.cacheBytes],
+    ['collection_cache_used_bytes', replica.elements.collections.bytes],
+    ['epoch_renewals', replica.actors.renewals],
+  ];
+}
+
+function stateOf({ store, losses }: Pick<Anatomy, 'store' | 'losses'>): StoreState {
+  return store.state === 'ok' && losses.earlier > 0 ? 'degraded' : store.state;
+}
+
+/** What Redis' dashboards ask of AOF and RDB, answered by the group commit. */
+export function persistenceFields(
+  { config, store, losses }: Pick<Anatomy, 'config' | 'store' | 'losses'>,
+  saves: Saves,
+): InfoFields {
+  const writable = store.state !== 'fenced' && !store.space.isFull;
+  return [
+    ['loading', 0],
+    ['async_loading', 0],
+    ...saves.fields,
+    ['aof_enabled', 1],
+    ['aof_rewrite_in_progress', 0],
+    ['aof_rewrite_scheduled', 0],
+    ['aof_last_rewrite_time_sec', -1],
+    ['aof_current_rewrite_time_sec', -1],
+    ['aof_last_bgrewrite_status', 'ok'],
+    ['aof_last_write_status', writable ? 'ok' : 'err'],
+    ['appendfsync', config.text('appendfsync')],
+    ['storage_state', stateOf({ store, losses })],
+    ['storage_batches', store.batches],
+  ];
+}

@@ -1,0 +1,211 @@
+/**
+ * Keeps the copies of this node correct also if no client reads them. `antientropy/` compares them
+ * with those of other owners and forgets what all owners agree is dead; the coordinator repairs
+ * single records.
+ */
+
+import { RedisError } from '../../base/errors.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { lastEchoMs } from '../../cluster/transport/limits.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import { partitionsOwned } from '../../model/ring/preference-list.ts';
+import { slotSetBytes } from '../../model/ring/slot-set.ts';
+import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
+import { heldByAll } from '../../replication/antientropy/held-by-all.ts';
+import { LeafReader } from '../../replication/antientropy/leaf-reader.ts';
+import { Owners } from '../../replication/antientropy/owners.ts';
+import { Reaper } from '../../replication/antientropy/reaper.ts';
+import type { ReaperPorts, ReaperRing } from '../../replication/antientropy/reaper-ports.ts';
+import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
+import { Schedule } from '../../replication/antientropy/schedule.ts';
+import { Scrub } from '../../replication/antientropy/scrub.ts';
+import type { SyncPorts, SyncRing } from '../../replication/antientropy/sync-ports.ts';
+import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import type { ReadParts } from '../../replication/coordinator/reads/quorum-read.ts';
+import { mend, trade } from '../../replication/coordinator/writes/record-trade.ts';
+import { mayBeOldDisk } from '../../replication/handoff/refill.ts';
+import type { DeadElements } from '../../storage/replica/dead-elements.ts';
+import type { PagedRecord } from '../../storage/replica/record-pages.ts';
+
+export interface HealingOptions {
+  readonly trees: HashTrees;
+  readonly dead: DeadElements;
+  /** Throws a RedisError if nothing of that node is to be taken. */
+  refuse(peer: PeerId): void;
+  /** See `ScheduleOptions`. */
+  mayBeOld(): boolean;
+  /** One layout is active, and all members that are up use it. */
+  isAtRest(): boolean;
+  /** All that may hold or send something: the members, and nodes that are leaving. */
+  holders(): readonly PeerId[];
+  /** Whether this node has held no record of other owners since that moment. */
+  isQuietSince(atMs: number): boolean;
+}
+
+export class Healing {
+  readonly #schedule: Schedule;
+  readonly #reaperService: ReaperService;
+  readonly #owners: Owners;
+  readonly #reaper: Reaper;
+  readonly #scrub: Scrub;
+  readonly #trees: HashTrees;
+  readonly #ring: RingView;
+
+  constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
+    const { trees, dead, refuse, mayBeOld } = options;
+    const { system, transport, background, counts, store, replica, hints, ring } = parts;
+    this.#trees = trees;
+    this.#ring = ring;
+    const memberOf = (peer: PeerId): number => ring.numberOf(peer) ?? -1;
+    const reader = new LeafReader(store, replica, trees, system.clock);
+    const ports: SyncPorts = {
+      ...{ system, transport, background, trees, reader },
+      counts: counts.sync,
+      ring: new SharedPartitions(ring),
+      refuse: (peer) => {
+        refuse(peer);
+        if (mayBeOld()) throw new RedisError(mayBeOldDisk);
+      },
+      trade: (peer, place) => trade(parts, memberOf(peer), place),
+      mend: (place) => mend(parts, place),
+    };
+    const { damage } = parts;
+    const troubles = (): number => damage.count + hints.refused;
+    this.#schedule = new Schedule(ports, { damage, troubles, mayBeOld });
+    this.#scrub = new Scrub(ports);
+    const reaperPorts: ReaperPorts = {
+      ...{ system, transport, background, store, replica, trees, refuse },
+      ring: reaperRing(ring, options),
+      isEmpty: (place) => dead.removeOf(place),
+      seenBelow: (place) => dead.seenBelow(place),
+      waitMs: lastEchoMs,
+      noisySlots: async (sinceMs) => {
+        return options.isQuietSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
+      },
+    };
+    this.#reaperService = new ReaperService(reaperPorts);
+    this.#owners = new Owners(reaperPorts, this.#reaperService);
+    this.#reaper = new Reaper(reaperPorts, this.#reaperService, this.#owners);
+  }
+
+  start(): void {
+    this.#schedule.start();
+    this.#reaperService.start();
+    this.#reaper.start();
+    this.#scrub.start();
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#schedule.stop(), this.#reaper.stop(), this.#scrub.stop()]);
+  }
+
+  /** Called when a member answers again. */
+  peerBack(member: number): void {
+    this.#schedule.peerBack(this.#ring.idOf(member));
+  }
+
+  /**
+   * The records that each of these owners has on its disk, in this state or a newer one. All
+   * records have the same owners.
+   */
+  heldByAll(
+    owners: readonly number[],
+    records: readonly PagedRecord[],
+  ): Promise<ReadonlySet<PagedRecord>> {
+    const ids = owners.map((owner) => this.#ring.idOf(owner));
+    return heldByAll(this.#owners, this.#reaperService, ids, records);
+  }
+
+  /** How many dead records were forgotten since the start. */
+  get reaped(): number {
+    return this.#reaperService.reaped;
+  }
+
+  get oldestCleanAgeMs(): number {
+    return this.#schedule.oldestCleanAgeMs;
+  }
+
+  /** The number of owned partitions whose hash trees are not complete yet. */
+  get treesRebuilding(): number {
+    const { reading, self } = this.#ring;
+    return this.#trees.isRebuilding ? partitionsOwned(reading, this.#ring.idOf(self)).length : 0;
+  }
+}
+
+const allSlots = Buffer.alloc(slotSetBytes, 255);
+
+function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): ReaperRing {
+  return {
+    self: ring.idOf(ring.self),
+    get version() {
+      return ring.version;
+    },
+    get holders() {
+      return holders();
+    },
+    get isAtRest() {
+      return isAtRest();
+    },
+    get isWhole() {
+      return isAtRest() && holders().every((id) => ring.verdict(ring.numberOf(id) ?? -1) === 'up');
+    },
+    get canTrim() {
+      return ring.allCan('trim');
+    },
+    get canTellStrays() {
+      return ring.allCan('strays');
+    },
+    ownersOf: (slot) => ring.ownersOf(slot).map((member) => ring.idOf(member)),
+  };
+}
+
+/** Cached until another layout is read from. */
+class SharedPartitions implements SyncRing {
+  readonly #ring: RingView;
+  readonly #shared = new Map<PeerId, readonly number[]>();
+  #layout: Layout | undefined;
+
+  constructor(ring: RingView) {
+    this.#ring = ring;
+  }
+
+  get version(): number {
+    return this.#ring.reading.version;
+  }
+
+  get partitions(): number {
+    return this.#ring.reading.partitions;
+  }
+
+  get coOwners(): readonly PeerId[] {
+    const { members } = this.#ring.reading;
+    return members.filter((peer) => peer !== this.#self && this.sharedWith(peer).length > 0);
+  }
+
+  sharedWith(peer: PeerId): readonly number[] {
+    const { reading } = this.#ring;
+    if (this.#layout !== reading) this.#shared.clear();
+    this.#layout = reading;
+    const known = this.#shared.get(peer);
+    if (known !== undefined) return known;
+    const theirs = new Set(partitionsOwned(reading, peer));
+    const shared = partitionsOwned(reading, this.#self).filter((one) => theirs.has(one));
+    this.#shared.set(peer, shared);
+    return shared;
+  }
+
+  isUp(peer: PeerId): boolean {
+    const member = this.#ring.numberOf(peer);
+    return member !== undefined && this.#ring.verdict(member) === 'up';
+  }
+
+  knowsStretches(peer: PeerId): boolean {
+    const member = this.#ring.numberOf(peer);
+    return member !== undefined && this.#ring.can(member, 'stretches');
+  }
+
+  get #self(): PeerId {
+    return this.#ring.idOf(this.#ring.self);
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * What a node alone has lost on its disk. No other node repairs it, so every later start tells of
+ * it too, until the operator takes note with CONFIG RESETSTAT or the node is no longer alone.
+ *
+ *   row `losses` = u8 version 1 | records u48
+ */
+import { nothing } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { damaged, readRow } from '../../cluster/membership/kept-rows.ts';
+import { metaKey } from '../../storage/engine/keys.ts';
+import { sealMeta } from '../../storage/engine/meta.ts';
+import type { Store } from '../../storage/engine/store.ts';
+
+const rowName = 'losses';
+const version = 1;
+
+export class Losses {
+  readonly #store: Store;
+  readonly #system: System;
+  #earlier: number;
+
+  private constructor(store: Store, system: System, earlier: number) {
+    this.#store = store;
+    this.#system = system;
+    this.#earlier = earlier;
+  }
+
+  static async remembered(store: Store, system: System, isAlone: () => boolean): Promise<Losses> {
+    const found = await readRow(store, metaKey(rowName), (row) =>
+      row[0] === version ? row.readUIntBE(1, 6) : undefined,
+    );
+    const isKnown = found !== undefined;
+    // A damaged row still tells that one record at least was lost.
+    const losses = new Losses(store, system, found === damaged ? 1 : (found ?? 0));
+    if (isKnown && !isAlone()) losses.forget();
+    else if (isKnown) losses.#tell();
+    store.verified.listen(() => {
+      if (isAlone()) losses.#remember();
+    }, nothing);
+    return losses;
+  }
+
+  /** Records that earlier processes have missed. */
+  get earlier(): number {
+    return this.#earlier;
+  }
+
+  forget(): void {
+    this.#earlier = 0;
+    this.#write({ key: metaKey(rowName), row: undefined, previous: undefined });
+  }
+
+  #tell(): void {
+    this.#system.log.warning(
+      'records were lost at an earlier start: restore a backup, or accept it (CONFIG RESETSTAT)',
+      { records: this.#earlier },
+    );
+  }
+
+  #remember(): void {
+    const { lostRecords } = this.#store;
+    if (lostRecords === 0) return;
+    const bytes = Buffer.alloc(7);
+    bytes[0] = version;
+    bytes.writeUIntBE(this.#earlier + lostRecords, 1, 6);
+    this.#write(sealMeta(rowName, bytes, this.#system.hashes.crc32));
+  }
+
+  /** If it fails, the damage is still there, or this was not the last start to tell of it. */
+  #write(change: ReturnType<typeof sealMeta>): void {
+    this.#store.write([change]).listen(nothing, nothing);
+  }
+}

@@ -1,0 +1,24 @@
+/** Collects the state of a running node for `/metrics`. */
+import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import type { KeyCounts } from '../../commands/server/info.ts';
+import { LastKnown } from '../monitoring/last-known.ts';
+import type { NodeSnapshot } from '../monitoring/snapshot.ts';
+import type { Anatomy } from './anatomy.ts';
+
+export function metricsCollector(
+  { system, config, coordination }: Pick<Anatomy, 'system' | 'config' | 'coordination'>,
+  dispatcher: Pick<Dispatcher, 'measure'>,
+): () => Promise<NodeSnapshot> {
+  const keyCounts = new LastKnown<readonly KeyCounts[]>(system.timers);
+  return async () => {
+    const { countKeys, ...measures } = await dispatcher.measure();
+    const keyspace = (await keyCounts.refresh(countKeys)) ?? [];
+    return {
+      ...measures,
+      members: coordination.ring().members,
+      keyspace,
+      hintQuotaBytes: config.number('hint-quota-bytes'),
+      cacheLimitBytes: config.number('cache-bytes'),
+    };
+  };
+}

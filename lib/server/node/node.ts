@@ -1,0 +1,239 @@
+/**
+ * One node, whole: what it is made of and in which order it starts. Clock, disk, network and
+ * clients come in as `NodePorts`: the real ones from `launch/`, simulated ones from `spec/sim`.
+ */
+
+import { StoreError } from '../../base/errors.ts';
+import { Deferred, nothing, outcomeOf } from '../../base/later.ts';
+import { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { includes, readCommon } from '../../cluster/leadership/capabilities.ts';
+import { type Belonging, Founding } from '../../cluster/membership/founding.ts';
+import { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
+import type { AofSupport } from '../../commands/aof-support.ts';
+import type { Command } from '../../commands/command.ts';
+import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import type { Dispatch } from '../../commands/dispatch.ts';
+import type { Clients, ProcessView, Traffic } from '../../commands/ports.ts';
+import { Saves } from '../../commands/saves.ts';
+import type { Users } from '../../commands/users.ts';
+import { StampClock } from '../../model/causal/stamp-clock.ts';
+import { HashTrees } from '../../replication/antientropy/hash-trees.ts';
+import { restoreTrees, type Shelf, saveTrees } from '../../replication/antientropy/saved-trees.ts';
+import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import type { OpenReport } from '../../storage/engine/first-open.ts';
+import type { Storage } from '../../storage/engine/storage.ts';
+import { Store } from '../../storage/engine/store.ts';
+import { census } from '../../storage/replica/census.ts';
+import { FoundKeys } from '../../storage/replica/collections/found-keys.ts';
+import { HintStore } from '../../storage/replica/hint-store.ts';
+import { Replica } from '../../storage/replica/replica.ts';
+import { KeyFilter } from '../../storage/replica/rows/key-filter.ts';
+import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
+import { Scanner } from '../../storage/replica/scanner.ts';
+import { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { Config } from '../config/config.ts';
+import type { NodeSnapshot } from '../monitoring/snapshot.ts';
+import type { Anatomy } from './anatomy.ts';
+import { dispatcherOf } from './command-ports.ts';
+import { Coordination } from './coordination.ts';
+import { openDatabases } from './database-count.ts';
+import { warnOfHiddenKeys } from './hidden-keys.ts';
+import { keptLibraryNames } from './library-names.ts';
+import { Losses } from './losses.ts';
+import { metricsCollector } from './metrics-collector.ts';
+import { foundingOptions } from './peer-options.ts';
+import { Readiness } from './readiness.ts';
+import { appendfsyncOf, recordCacheBytes } from './storage-settings.ts';
+import { flushedStamps, reclaimedStamps } from './stored-flushes.ts';
+
+export interface NodePorts {
+  readonly system: System;
+  readonly storage: Storage;
+  readonly transport: Transport;
+  readonly clients: Clients;
+  readonly traffic: Traffic;
+  readonly pubsub: PubSub;
+  readonly users: Users;
+  readonly aof?: AofSupport;
+  /** Replaces the standard command table. */
+  readonly commands?: readonly Command[];
+  readonly version: string;
+  /** Where clients connect; `port` may leave that open. */
+  readonly clientPort: number;
+  process(): ProcessView;
+  /** A client asked for SHUTDOWN. */
+  shutdown(): void;
+  /** Stops this node and starts another one on what it leaves; settles once that has its ring. */
+  restart(): Promise<void>;
+}
+
+export interface Node {
+  readonly dispatch: Dispatch;
+  /** For metrics. */
+  measure(): Promise<NodeSnapshot>;
+  /** Undefined if the node is ready for clients. */
+  notReadyReason(): string | undefined;
+  /** Settles when the background check of the storage is through. */
+  readonly verified: PromiseLike<unknown>;
+  stop(): Promise<void>;
+}
+
+export async function createNode(config: Config, outer: NodePorts): Promise<Node> {
+  const ports = inRingTime(outer);
+  const { system, storage, transport } = ports;
+  const clock = new StampClock(0);
+  const filter = new KeyFilter();
+  const background = new AdmissionController(system);
+  const trees = new HashTrees();
+  /** Settles once there is all that follows when the storage is read through. */
+  const isReady = new Deferred<void>();
+  const slotCounts = config.flag('cluster-enabled') ? new SlotCounts() : undefined;
+  const counted = { filter, follower: trees, slotCounts, foundKeys: new FoundKeys() };
+  let takeBack = (): void => {};
+  let reopened = (): void => {};
+  const store: Store = new Store(storage, system, {
+    ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
+    lastStamp: () => clock.last,
+    background,
+    longWaits: ports.longWaits,
+    census: (snapshot) => census(snapshot, { ...counted, isReady, store }),
+    beforeBatch: () => transport.flush(),
+    onFence: () => takeBack(),
+    onReopened: () => reopened(),
+  });
+  const report = await store.open();
+  clock.lift(report.ceiling);
+  const foundingPorts = { system, transport, files: storage.files };
+  const founding = new Founding(store, foundingPorts, foundingOptions(config, ports));
+  const belonging = await belong({ founding, store, transport }, isReady, report, config);
+  const { topology } = belonging;
+  const { databases, ringKey } = topology.identity;
+  trees.begin(ringKey, !topology.isAlone);
+  const shelf = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
+  await restoreTrees(shelf, trees, store.sums, includes(await readCommon(store), 'crates'));
+
+  const replica = new Replica(store, system, clock, {
+    ...{ ...counted, databases, background },
+    cacheBytes: recordCacheBytes(config),
+  });
+  isReady.settle();
+  replica.restoreFlushed(await flushedStamps(store, databases, system));
+  takeBack = () => replica.takeBack();
+  reopened = () => {
+    replica.reopened();
+    topology.saveAgain();
+  };
+  const hints = new HintStore(replica, store, system, {
+    hintQuotaBytes: () => config.number('hint-quota-bytes'),
+  });
+  const scanner = new Scanner(replica, store, system);
+  // A hint for a member that is gone comes back here, and may be older than a tombstone.
+  const isAlone = (): boolean => topology.isSole && hints.pending === 0;
+  const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
+  const losses = await Losses.remembered(store, system, () => topology.isSole);
+  const libraryNames = await keptLibraryNames(store, system);
+  const saves = await Saves.open(storage.files, system, config.text('dbfilename'));
+
+  const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
+  const counts = new OperationCounts();
+  const kept = { losses, libraryNames };
+  const below = { ...ports, ...made, ...kept, slotCounts, counts, founding, ...belonging };
+  const coordination = await Coordination.create(below);
+  const readiness = new Readiness(coordination, store, system.clock);
+  const anatomy = { ...below, coordination, readiness };
+  const dispatch = dispatcherOf(anatomy, ports, saves);
+  numberClients(ports.clients, topology);
+  await start(anatomy, dispatch, report);
+
+  return {
+    dispatch,
+    measure: metricsCollector(anatomy, dispatch),
+    notReadyReason: () => readiness.notReadyReason,
+    verified: store.verified,
+    stop: () => stop(anatomy, shelf),
+  };
+}
+
+/** Begins the work in the background, and to answer the other members. */
+async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport): Promise<void> {
+  const { config, system, store, background, sweeper, hints, topology, coordination } = anatomy;
+  const { databases } = topology.identity;
+  config.onChange('appendfsync', () => store.setAppendfsync(appendfsyncOf(config)));
+  trustMarker(report, anatomy);
+  warnOfHiddenKeys(config, databases, store, system.log);
+  background.start();
+  sweeper.start(await reclaimedStamps(store, databases));
+  hints.start();
+  await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
+}
+
+/** No two members of a ring give their clients the same ids, which stay below 2^53. */
+function numberClients(clients: Clients, topology: Topology): void {
+  const hexDigits = 5;
+  const number = 1 + Number.parseInt(topology.selfId.slice(0, hexDigits), 16);
+  const begin = (): void => clients.numberAbove(topology.isSole ? 0 : number * 2 ** 32);
+  begin();
+  topology.onChange(begin);
+}
+
+/** All parts go by the time of the ring, except the transport, which goes by no wall clock. */
+function inRingTime(ports: NodePorts): NodePorts & Pick<Anatomy, 'ringClock' | 'longWaits'> {
+  const ringClock = new RingClock(ports.system.clock);
+  const system = { ...ports.system, clock: ringClock };
+  return { ...ports, ringClock, system, longWaits: new LongWaits(ringClock) };
+}
+
+/** Stops each part after those that need it. The hash trees are left for the next start. */
+async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
+  const { founding, background, sweeper, coordination, transport } = anatomy;
+  const { store, trees, replica, clock } = anatomy;
+  founding.stop();
+  background.stop();
+  await sweeper.stop();
+  await coordination.stop();
+  await transport.stop();
+  await store.settled();
+  await saveTrees(shelf, trees, store.sums);
+  await store.close({ epoch: replica.actors.epoch, lastStamp: clock.last });
+}
+
+/**
+ * The epoch of the last process lives on if it stopped cleanly, and this sound storage is what it
+ * left.
+ */
+function trustMarker(
+  { marker }: OpenReport,
+  { store, replica, coordination }: Pick<Anatomy, 'store' | 'replica' | 'coordination'>,
+): void {
+  const check = ({ sound }: { readonly sound: boolean }): void => {
+    if (!sound || marker === undefined) return;
+    const trust = (): void => replica.actors.trust(marker.epoch);
+    outcomeOf(() => coordination.vouchFor(marker.bootNonce), trust, nothing);
+  };
+  store.verified.listen(check, nothing);
+}
+
+/** Comes to a ring, remembered or new; may wait for the others. */
+async function belong(
+  { founding, store, transport }: Pick<Anatomy, 'founding' | 'store' | 'transport'>,
+  isReady: Deferred<void>,
+  report: OpenReport,
+  config: Config,
+): Promise<Belonging> {
+  try {
+    const belonging = await founding.establish(report);
+    openDatabases(config, belonging.topology, store);
+    return belonging;
+  } catch (error) {
+    founding.stop();
+    await transport.stop();
+    isReady.fail(new StoreError('closed'));
+    await store.close();
+    throw error;
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Runs the operations of clients and of peers. In a ring of one the replica itself coordinates,
+ * which is faster and the same to the commands above; the ring takes over the moment another member
+ * is let in, and gives back when the last other has left.
+ */
+import { nothing } from '../../base/later.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import { isAwaited } from '../../commands/stream/stream-elements.ts';
+import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import { Gates } from '../../replication/coordinator/common/gates.ts';
+import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import { type Gated, GatedCoordinator } from '../../replication/coordinator/gated-coordinator.ts';
+import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
+import type { OwnSlots } from '../../replication/coordinator/own-slots.ts';
+import { PeerService, type Service } from '../../replication/coordinator/peer-service.ts';
+import { CatchUp } from '../../replication/coordinator/reads/catch-up.ts';
+import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
+import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
+import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
+import { WriteCoordinator } from '../../replication/coordinator/writes/write-coordinator.ts';
+import { KeyWaits } from '../../replication/transactions/key-waits.ts';
+import { LocalUnits } from '../../replication/transactions/local-units.ts';
+import { Parcels } from '../../replication/transactions/parcels.ts';
+import { RingUnits } from '../../replication/transactions/ring-units.ts';
+import type { Units } from '../../replication/transactions/unit.ts';
+import { UnitService } from '../../replication/transactions/unit-service.ts';
+import { WaitingRoom } from '../../replication/transactions/waiting-room.ts';
+import { elementKinds, parseElement } from '../../storage/engine/element-keys.ts';
+import { headPlaceOf, type Place } from '../../storage/records/place.ts';
+
+export interface OperationsPorts {
+  readonly topology: Topology;
+  /** Where the node shows itself as a Redis Cluster. */
+  readonly ownSlots: OwnSlots | undefined;
+  /** Throws a RedisError if that node may not have this of this one. */
+  refuse(from: PeerId, service: Service): void;
+}
+
+interface Ways<T> {
+  readonly alone: T;
+  readonly amongPeers: T;
+}
+
+export class Operations {
+  readonly coordinator: GatedCoordinator;
+  /** The clients of this node that wait for keys. */
+  readonly waits: KeyWaits;
+  /** What they have taken, until they have it. */
+  readonly parcels: Parcels;
+  /** What this node does after its start, before it coordinates. */
+  readonly catchUp: CatchUp;
+  readonly #topology: Topology;
+  readonly #ways: Ways<Gated>;
+  readonly #units: Ways<Units>;
+  readonly #peerService: PeerService;
+  readonly #unitService: UnitService;
+  #isAlone: boolean;
+
+  constructor(parts: Parts, { topology, ownSlots, refuse }: OperationsPorts) {
+    this.#topology = topology;
+    this.#isAlone = topology.isAlone;
+    const records = new DigestReads(parts);
+    const elements = new ElementReads(parts);
+    this.catchUp = new CatchUp(parts, elements);
+    const lent = new Gates(parts.longWaits);
+    const gates = new Gates(parts.longWaits);
+    const writes = new WriteCoordinator(parts, records, elements, lent);
+    this.#ways = {
+      alone: this.#alone(parts),
+      amongPeers: amongPeers(parts, { writes, lent }, records, ownSlots),
+    };
+    this.coordinator = new GatedCoordinator(gates, this.#way);
+    this.#peerService = new PeerService(parts, writes, gates, { refuse });
+    const room = new WaitingRoom((run) => parts.system.timers.soon(run));
+    this.waits = new KeyWaits(parts, room);
+    const { elements: watched } = parts.replica;
+    watched.onElement = (element, isThere) => {
+      if (room.isEmpty || !isAwaited(parseElement(element.storageKey), isThere)) return;
+      room.grown(headPlaceOf(element).id);
+    };
+    watched.onFill = (head) => room.grown(head.id, Number.POSITIVE_INFINITY);
+    // Consumers cannot wait for a stream that is gone; all other waiting commands miss nothing.
+    watched.onEnd = (head, kind) => {
+      if (kind === elementKinds.stream) room.grown(head.id);
+    };
+    watched.onFlush = () => room.flushed();
+    this.parcels = new Parcels(parts, () => this.units);
+    const { parcels, waits } = this;
+    const settled = (places: readonly Place[]) => writes.settled(places);
+    const loans = { lent, apart: gates, settled };
+    this.#unitService = new UnitService(parts, { ...loans, waits, room, parcels, refuse });
+    this.#units = {
+      alone: new LocalUnits({
+        replica: parts.replica,
+        locator: parts.locator,
+        clock: parts.system.clock,
+        outside: this.coordinator,
+        gates,
+        limits: () => parts.settings().limits,
+        isAlone: () => this.#isAlone,
+        isSole: () => topology.isSole && parts.hints.pending === 0,
+        parcels,
+      }),
+      amongPeers: new RingUnits(parts, { records, elements }, this.coordinator, {
+        ...loans,
+        parcels,
+      }),
+    };
+  }
+
+  /** Answers peers from now on. */
+  start(): void {
+    this.#peerService.start();
+    this.#unitService.start();
+  }
+
+  /** Whether the replica of this node coordinates by itself. */
+  get isAlone(): boolean {
+    return this.#isAlone;
+  }
+
+  get units(): Units {
+    return this.#isAlone ? this.#units.alone : this.#units.amongPeers;
+  }
+
+  /** Call it when members have come or gone. */
+  follow(): void {
+    if (this.#topology.isAlone === this.#isAlone) return;
+    this.#isAlone = this.#topology.isAlone;
+    this.coordinator.turnTo(this.#way);
+  }
+
+  /** What a member has lent, or waits for here, ends with it. */
+  peerDown(id: PeerId): void {
+    this.#unitService.peerDown(id);
+  }
+
+  get #way(): Gated {
+    return this.#isAlone ? this.#ways.alone : this.#ways.amongPeers;
+  }
+
+  #alone({ replica, scanner, counts, ...parts }: Parts): Gated {
+    const local = new LocalCoordinator(replica, scanner, counts, {
+      nodeName: () => parts.ring.nameOf(parts.ring.self),
+      layout: () => parts.ring.version,
+      partitions: this.#topology.identity.partitions,
+      locator: parts.locator,
+      mac: parts.mac,
+      tally: (index) => parts.store.tally(index),
+      readable: () => parts.store.readable(),
+      limits: () => parts.settings().limits,
+      isAlone: () => this.#isAlone,
+    });
+    return {
+      inside: local,
+      batched: local,
+      settled: () => new Promise((settle) => replica.onIdle(() => settle())),
+    };
+  }
+}
+
+function amongPeers(
+  parts: Parts,
+  { writes, lent }: { readonly writes: WriteCoordinator; readonly lent: Gates },
+  reads: DigestReads,
+  ownSlots: OwnSlots | undefined,
+): Gated {
+  const coordinator = (isBatched: boolean): Coordinator =>
+    new RingCoordinator(parts, writes, reads, { isBatched, ownSlots });
+  return {
+    inside: coordinator(false),
+    batched: coordinator(true),
+    settled: async (db, keys) => {
+      const places = keys.map((key) => parts.locator.locate(db, key));
+      // A member has gone back to the first release: units that have begun before end first.
+      const isApart = !lent.areOpen && !parts.ring.allCan('units');
+      if (isApart) for (const { slot } of places) await lent.pass(slot, nothing);
+      await writes.settled(places);
+    },
+  };
+}

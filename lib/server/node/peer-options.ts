@@ -1,0 +1,106 @@
+/** The directives about this node among others: its addresses, and its seeds. */
+
+import type { FoundingOptions } from '../../cluster/membership/founding.ts';
+import { addressesOf } from '../../cluster/membership/seeds.ts';
+import { clusterNameBytesMax } from '../../cluster/transport/handshake.ts';
+import { dialledMs } from '../../cluster/transport/limits.ts';
+import type { PeerTransportOptions } from '../../cluster/transport/peer-transport.ts';
+import type { PeerAddress } from '../../cluster/transport/transport.ts';
+import { type Config, ConfigError } from '../config/config.ts';
+
+/** The default distance of the peer port from the port for clients. */
+const peerPortOffset = 10_000;
+const portMax = 65_535;
+/** The longest name of a zone in a layout. */
+const zoneBytesMax = 255;
+/** A frame holds a record, which may have several siblings of the longest value. */
+const longestValuesMax = 4;
+const frameOverheadBytes = 1024 * 1024;
+const u32Max = 2 ** 32 - 1;
+
+export function peerTransportOptions(config: Config): PeerTransportOptions {
+  const binds = config.text('peer-bind') || config.text('bind');
+  const clusterName = config.text('cluster-name');
+  if (Buffer.byteLength(clusterName) > clusterNameBytesMax) {
+    throw new ConfigError(`bad value for 'cluster-name': at most ${clusterNameBytesMax} bytes`);
+  }
+  const longest = config.number('proto-max-bulk-len') * longestValuesMax;
+  return {
+    clusterName,
+    secret: config.text('peer-secret'),
+    binds: binds.split(' '),
+    port: peerPortOf(config),
+    frameBytesMax: Math.min(longest + frameOverheadBytes, u32Max),
+    silenceMs: config.number('peer-silence-ms'),
+  };
+}
+
+export function foundingOptions(
+  config: Config,
+  { clientPort }: { readonly clientPort: number },
+): FoundingOptions {
+  if (Buffer.byteLength(config.text('zone')) > zoneBytesMax) {
+    throw new ConfigError(`bad value for 'zone': at most ${zoneBytesMax} bytes`);
+  }
+  return {
+    settings: {
+      clusterName: config.text('cluster-name'),
+      partitions: config.number('partitions'),
+      databases: config.number('databases'),
+      n: Number(config.text('quorum').split(' ')[0]),
+    },
+    isGiven: (name) => config.isGiven(name),
+    seeds: seedsOf(config.text('seeds')),
+    bootstrap: config.flag('bootstrap'),
+    expectedNodes: config.number('bootstrap-expect'),
+    replace: config.text('replace-node'),
+    salvage: config.flag('salvage'),
+    // Members on other machines always have a secret.
+    listenMs: config.text('peer-secret') === '' ? 0 : dialledMs,
+    facts: {
+      name: config.text('node-name'),
+      host: config.text('announce-host') || hostOf(config),
+      port: config.number('announce-port') || clientPort,
+      peerPort: config.number('cluster-announce-bus-port') || peerPortOf(config),
+      zone: config.text('zone'),
+      weight: config.number('weight'),
+    },
+  };
+}
+
+/** 0: any free port. So it is where port + 10000 would be none. */
+function peerPortOf(config: Config): number {
+  const port = config.number('port') || config.number('tls-port');
+  const usual = port === 0 || port + peerPortOffset > portMax ? 0 : port + peerPortOffset;
+  return config.number('peer-port') || usual;
+}
+
+function hostOf(config: Config): string {
+  return announcedHost((config.text('peer-bind') || config.text('bind')).split(' '));
+}
+
+/**
+ * Chooses the address that others can reach from those that a node listens on. Empty if it listens
+ * on all: any address by which others reach it will do. Loopback is left for a ring on one machine.
+ */
+export function announcedHost(binds: readonly string[]): string {
+  const needed = binds.filter((bind) => !bind.startsWith('-'));
+  const hosts = [...needed, ...binds].map((bind) => bind.replace(/^-/, ''));
+  const named = hosts.filter((host) => !everyAddress.test(host));
+  const reachable = named.find((host) => !ownMachine.test(host));
+  return reachable ?? (named.length < hosts.length ? '' : (named[0] ?? ''));
+}
+
+/** `*`, `::*`, `0.0.0.0`, `::` and its longer forms. */
+const everyAddress = /^(\*|::\*|[0.:]*)$/;
+/** Link-local addresses mean something on one network only, and need its name. */
+const ownMachine = /^(127\.|::1$|localhost$|fe80:)/i;
+
+function seedsOf(text: string): readonly PeerAddress[] {
+  try {
+    return addressesOf(text);
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw new ConfigError(`bad value for 'seeds': ${error.message}`);
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * Makes the parts that operations over the ring share. The membership, the view of the ring, pings
+ * and succession ask each other, so some are asked for before they are made.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import {
+  MemberAbilities,
+  ownAbilities,
+  readCommon,
+  rememberCommon,
+} from '../../cluster/leadership/capabilities.ts';
+import { FullDisks } from '../../cluster/leadership/full-disks.ts';
+import { HoldBack } from '../../cluster/leadership/hold-back.ts';
+import { LastMessages } from '../../cluster/leadership/last-messages.ts';
+import { Pings } from '../../cluster/leadership/pings.ts';
+import { Remoteness } from '../../cluster/leadership/remoteness.ts';
+import { Retirement } from '../../cluster/leadership/retirement.ts';
+import { RingView } from '../../cluster/leadership/ring-view.ts';
+import { Succession, type SuccessionPorts } from '../../cluster/leadership/succession.ts';
+import { Terms } from '../../cluster/leadership/terms.ts';
+import { UnderWay } from '../../cluster/leadership/under-way.ts';
+import { isFilledSoon } from '../../cluster/leadership/vacancy.ts';
+import { Membership } from '../../cluster/membership/membership.ts';
+import type { Trackers } from '../../cluster/membership/topology.ts';
+import { Damage } from '../../replication/coordinator/common/damage.ts';
+import { DelayLine } from '../../replication/coordinator/common/delay-line.ts';
+import { Expiries } from '../../replication/coordinator/common/expiries.ts';
+import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import { Throttle } from '../../replication/coordinator/common/throttle.ts';
+import { Undelivered } from '../../replication/coordinator/common/undelivered.ts';
+import { openedBatch } from '../../replication/handoff/refill.ts';
+import { Locator } from '../../storage/records/place.ts';
+import { tallyDeleted } from '../../storage/records/tallies.ts';
+import type { Anatomy } from './anatomy.ts';
+import type { ClientEndpoints } from './client-endpoints.ts';
+import type { DatabaseCount } from './database-count.ts';
+import { followSettings, leastW } from './ring-settings.ts';
+
+export interface RingParts extends Parts {
+  readonly membership: Membership;
+  readonly succession: Succession;
+  readonly terms: Terms;
+  readonly lastMessages: LastMessages;
+  /** See `SuccessionPorts`. */
+  readonly sentUnits: UnderWay;
+  readonly retirement: Retirement;
+  readonly fullDisks: FullDisks;
+}
+
+type Needed = Pick<
+  Anatomy,
+  | ('system' | 'ringClock' | 'config' | 'transport' | 'store' | 'background' | 'longWaits')
+  | 'trees'
+  | ('replica' | 'hints' | 'scanner' | 'counts' | 'topology' | 'addresses' | 'keeper')
+>;
+
+/** What is asked for before it is made. */
+interface Late {
+  ring?: RingView;
+  parts?: RingParts;
+  pings?: Pings;
+  succession?: Succession;
+}
+
+/** Operations of clients under way at once at one node. */
+const operationsMax = 2048;
+/** Milliseconds after which a healthy node has answered. */
+const hedgeMs = 80;
+
+export interface RingPartsPorts {
+  readonly databases: DatabaseCount;
+  readonly endpoints: ClientEndpoints;
+  /** Whether this node has read what it needs to decide quickly, after its start. */
+  hasCaughtUp(): boolean;
+  /** The members know that this node's disk has lost what it held. */
+  diskWentBack(): void;
+  /** Whether this node's clock is so wrong that it takes no writes. */
+  isClockWrong(): boolean;
+}
+
+export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Promise<RingParts> {
+  const { system, store, topology } = needed;
+  const late: Late = {};
+  const opened = await openedBatch(store);
+  const membership = await Membership.create(needed, needed, {
+    silenceMs: silenceMsOf(needed),
+    ping: () => late.pings?.body() ?? emptyBytes,
+    onPing: (member, body, sentAfterMs) => late.pings?.hear(member, body, sentAfterMs),
+    welcome: (id) => late.succession?.welcome(id),
+    numberOf: (id) => late.ring?.numberOf(id),
+    diskWentBack: () => ports.diskWentBack(),
+    stateChanged: () => late.ring?.changed(),
+    mayHoldCollections: () => needed.replica.rows.mayHoldAnyElements,
+  });
+  const abilities = await abilitiesOf(needed, late);
+  const terms = new Terms(system.clock);
+  const ring = new RingView(topology, {
+    health: membership.health,
+    takesWrites: () => store.state !== 'fenced' && late.parts?.fullDisks.mayCoordinate !== false,
+    gossiped: (id) => membership.gossiped(id),
+    abilities: (member) => abilities.of(member),
+    acts: (member) =>
+      member === ring.self ? late.succession?.isActing === true : terms.acts(member),
+  });
+  late.ring = ring;
+  const remoteness = new Remoteness();
+  const underWay = new UnderWay();
+  const sentUnits = new UnderWay();
+  const decisions = new UnderWay();
+  const retirement = new Retirement({
+    oldest: () => topology.oldest.version,
+    decisions,
+    tell: () => membership.health.pingAll(),
+  });
+  ring.onChange(() => retirement.look());
+  const members = { ring, membership };
+  const succession = successionOf(needed, members, {
+    ...{ terms, underWay, sentUnits },
+    takesWrites: () => ring.takesWrites(ring.self) && !ports.isClockWrong(),
+    isBehind: () => !ports.hasCaughtUp(),
+    // With W = 1 its answer alone is enough.
+    isRemote: () =>
+      remoteness.look(membership.health.nearestMs, ring.others) &&
+      leastW(needed.config, needed.topology.identity.n) > 1,
+  });
+  late.succession = succession;
+  needed.replica.rows.goesOn = () => succession.goesOn();
+  const lastMessages = new LastMessages({
+    ...{ system, transport: needed.transport },
+    others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
+  });
+  const damage = new Damage(store);
+  late.pings = new Pings(needed.replica, needed.ringClock, {
+    bootNonce: store.bootNonce,
+    databases: ports.databases,
+    endpoint: () => ports.endpoints.encoded,
+    trackers: () => withOldest(topology.trackers, retirement.oldest),
+    disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
+    heard: (member, said) => membership.heard(ring.idOf(member), said),
+    term: () => succession.term,
+    nearestMs: () => membership.health.nearestMs,
+    common: () => abilities.common,
+    isDamaged: () => damage.isPossible,
+    isDiskFull: () => store.space.isFull,
+    announced: (member, said) => {
+      late.parts?.fullDisks.setPeer(member, said.isDiskFull === true);
+      damage.hear(member, said.isDamaged);
+      abilities.hear(member, said.abilities, said.common);
+      terms.hear(member, said.nonce, said.term);
+      remoteness.hear(member, said.nearestMs);
+      ports.endpoints.set(ring.idOf(member), said.endpoint);
+    },
+  });
+  late.parts = partsOf(needed, {
+    ...{ ...members, terms, succession, lastMessages, damage },
+    ...{ underWay, sentUnits, decisions, retirement },
+  });
+  return late.parts;
+}
+
+async function abilitiesOf(
+  { store, system, topology }: Needed,
+  late: Late,
+): Promise<MemberAbilities> {
+  const remembered = await readCommon(store);
+  return new MemberAbilities({
+    // What joins a node that is alone counts by what that can do, until it has announced itself.
+    common: topology.isAlone ? ownAbilities : remembered,
+    remembered,
+    others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
+    remember: (common) => rememberCommon(store, system, common),
+  });
+}
+
+function withOldest({ adopted, complete, reading }: Trackers, oldest: number): Trackers {
+  return { adopted, complete, reading, oldest };
+}
+
+export function silenceMsOf({ config }: Pick<Anatomy, 'config'>): number {
+  return config.number('peer-silence-ms');
+}
+
+function successionOf(
+  needed: Needed,
+  { ring, membership }: Pick<RingParts, 'ring' | 'membership'>,
+  own: Pick<
+    SuccessionPorts,
+    'terms' | 'underWay' | 'sentUnits' | 'takesWrites' | 'isRemote' | 'isBehind'
+  >,
+): Succession {
+  const { system, transport } = needed;
+  const { peerStamps } = needed.replica;
+  return new Succession({
+    system,
+    transport,
+    silenceMs: silenceMsOf(needed),
+    ...own,
+    self: ring.idOf(ring.self),
+    others: () => ring.others.map((one) => ring.idOf(one)),
+    isThere: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
+    isOlder: (id) => !ring.can(ring.numberOf(id) ?? ring.self, 'take-over'),
+    isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
+    mayServe: () => membership.standing.refusal === undefined,
+    nextChange: () => ring.nextChange(),
+    // Members of the first release would go on sending their writes to this node.
+    sharesKeys: () => ring.n > 1 && ring.allCan('take-over'),
+    standsIn: (member, slot, forId = ring.idOf(ring.self)) => {
+      const owners = ring.coordinatorsOf(slot);
+      const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
+      return rank >= 0 && !owners.slice(0, rank + 1).includes(member);
+    },
+    numberOf: (id) => ring.numberOf(id),
+    newest: () => peerStamps.credible,
+    follow: (stamp) => peerStamps.follow(stamp),
+  });
+}
+
+type Made = Pick<
+  RingParts,
+  | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
+  | ('damage' | 'succession' | 'terms' | 'underWay')
+>;
+
+function partsOf(needed: Needed, made: Made): RingParts {
+  const { system, ringClock, config, replica } = needed;
+  const { ringKey } = needed.topology.identity;
+  const { ring, membership, underWay } = made;
+  const settings = followSettings(config, ring, needed.topology.identity.n);
+  const silenceMs = silenceMsOf(needed);
+  return {
+    ...needed,
+    ...made,
+    settings,
+    fullDisks: new FullDisks({
+      space: needed.store.space,
+      ring,
+      w: (db) => settings().quorum(db).w,
+      tombstones: () => needed.store.tally(tallyDeleted),
+    }),
+    locator: new Locator(ringKey),
+    mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
+    newestStamp: () => replica.peerStamps.credible,
+    catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
+    throttle: new Throttle(system.clock, {
+      max: operationsMax,
+      deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
+      underWay,
+      longWaits: needed.longWaits,
+    }),
+    holdBack: new HoldBack({
+      system,
+      coordinatorOf: (slot) => ring.coordinatorOf(slot),
+      layout: () => ring.oldest,
+      isFilledSoon: (slot) => isFilledSoon(made, slot),
+      isChanging: () => made.succession.isChanging,
+      isWaking: () => made.succession.isWaking,
+      timeoutMs: () => settings().timeoutMs,
+    }),
+    undelivered: new Undelivered(),
+    expiries: new Expiries(system, () => ringClock.spreadMs),
+    hedge: new DelayLine(system, () => hedgeMs),
+    deadline: new DelayLine(system, () => settings().timeoutMs),
+  };
+}

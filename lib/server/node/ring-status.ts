@@ -1,0 +1,57 @@
+/** The ring as DYN.RING STATUS shows it. */
+
+import type { Gossip } from '../../cluster/gossip/gossip.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import type { MemberView, Ring } from '../../commands/ports.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import { partitionsOf, partitionsOwned } from '../../model/ring/preference-list.ts';
+
+export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): Ring {
+  const { newest, isChanging, selfId } = topology;
+  const { owned, first } = partitionsOf(newest);
+  const members = shown(ring, topology, gossip).flatMap((number): MemberView[] => {
+    const member = ring.members[number];
+    if (member === undefined) return [];
+    const { id } = member;
+    const index = newest.members.indexOf(id);
+    return [
+      {
+        ...member,
+        zone: newest.zones[index] ?? member.zone,
+        weight: newest.weights[index] ?? member.weight,
+        state: ring.stateOf(number),
+        partitions: owned[index] ?? 0,
+        first: first[index] ?? 0,
+        pending: pendingOf(id, topology),
+      },
+    ];
+  });
+  members.sort((a, b) => (a.id < b.id ? -1 : 1));
+  return { version: newest.version, transition: isChanging ? newest.version : 0, selfId, members };
+}
+
+/** Members, and those that still hand over what they had, or died before they had. */
+function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly number[] {
+  const isLeaving = (id: PeerId): boolean => {
+    const state = gossip.entry(id)?.state;
+    return topology.isKnown(id) && state !== undefined && state !== 'left';
+  };
+  return ring.members
+    .map((_, number) => number)
+    .filter((number) => ring.active.includes(number) || isLeaving(ring.idOf(number)));
+}
+
+/** How many partitions a member has yet to fill. For other members only all or none is known. */
+function pendingOf(id: PeerId, topology: Topology): number {
+  const { newest, oldest, selfId, isChanging } = topology;
+  if (id === selfId) return topology.pending.length;
+  const isFilling = isChanging && topology.trackersOf(id).complete < newest.version;
+  return isFilling ? gained(oldest, newest, id) : 0;
+}
+
+function gained(before: Layout, now: Layout, id: PeerId): number {
+  const held = new Set(partitionsOwned(before, id));
+  return partitionsOwned(now, id).filter((partition) => !held.has(partition)).length;
+}

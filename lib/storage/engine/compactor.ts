@@ -1,0 +1,147 @@
+/**
+ * Returns the space of deleted and replaced rows to the file system. LevelDB does so by itself only
+ * where later writes trigger a compaction, so an idle or full node would keep the space forever.
+ * A pass compacts all rows, in pieces small enough that writes do not wait long for one. It starts
+ * when:
+ *
+ * - the data has shrunk by an eighth, or by 1/64 and has stopped shrinking;
+ * - a quarter of the data was overwritten, and overwrites have stopped;
+ * - the disk is full and there is anything to reclaim.
+ */
+import { StoreError } from '../../base/errors.ts';
+import type { Background } from '../../base/runtime/admission-controller.ts';
+import { pause, type System } from '../../base/runtime/ports.ts';
+import { slotRange } from './keys.ts';
+import type { Range, Storage } from './storage.ts';
+
+/** Less is not worth a pass, and does not count as activity. */
+const garbageBytesMin = 256 * 1024;
+const busyBytesMin = 8 * 1024 * 1024;
+const busyShare = 1 / 8;
+const restShare = 1 / 64;
+const overwrittenShare = 1 / 4;
+const restMs = 5000;
+const scanPollMs = 100;
+const pieceBytes = 32 * 1024 * 1024;
+const slots = 2 ** 14;
+
+export interface CompactorOptions {
+  readonly background: Background;
+  /** The approximate size on the disk. */
+  sizeBytes(): number;
+  isDiskFull(): boolean;
+  /** True while a scan holds a snapshot, which keeps old rows and tables on the disk. */
+  isScanning(): boolean;
+  /** Commits an empty batch. */
+  touch(): PromiseLike<void>;
+}
+
+type Compactable = Pick<Storage, 'compact' | 'checkpoint' | 'sizeBytes'>;
+
+export class Compactor {
+  readonly #storage: Compactable;
+  readonly #system: System;
+  readonly #options: CompactorOptions;
+  /** Bytes of the rows deleted or replaced since the last pass began. */
+  #garbageBytes = 0;
+  /** The part of the garbage that new rows have not made up for. */
+  #shrunkBytes = 0;
+  /** Both counters at the start of the current period of `restMs`. */
+  #period = { startMs: 0, garbageBytes: 0, shrunkBytes: 0 };
+  #retryAtMs = 0;
+  #running: Promise<void> | undefined;
+  #stopped = false;
+
+  constructor(storage: Compactable, system: System, options: CompactorOptions) {
+    this.#storage = storage;
+    this.#system = system;
+    this.#options = options;
+  }
+
+  get isRunning(): boolean {
+    return this.#running !== undefined;
+  }
+
+  /** Counts the bytes of rows that a batch has deleted or replaced, and of those it has written. */
+  count(removedBytes: number, addedBytes: number): void {
+    this.#garbageBytes += removedBytes;
+    this.#shrunkBytes = Math.max(0, this.#shrunkBytes + removedBytes - addedBytes);
+  }
+
+  /** Starts a pass if one is due. Call it about once a second. */
+  poll(): void {
+    const { clock, log } = this.#system;
+    if (this.isRunning || this.#stopped || !this.#isDue(clock.monotonicMs())) return;
+    const garbageBytes = this.#garbageBytes;
+    this.#running = this.#compact()
+      .catch((error: unknown) => {
+        if (!(error instanceof StoreError)) throw error;
+        log.verbose('compaction ended early', { message: error.message });
+        this.#retryAtMs = clock.monotonicMs() + restMs;
+        // Damage is permanent, so only other failures are retried.
+        if (error.code !== 'corrupt' && error.code !== 'io') this.count(garbageBytes, 0);
+      })
+      .finally(() => {
+        this.#running = undefined;
+      });
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.#running;
+  }
+
+  #isDue(nowMs: number): boolean {
+    const garbageBytes = this.#garbageBytes;
+    const shrunkBytes = this.#shrunkBytes;
+    const before = this.#period;
+    const isPeriodOver = nowMs - before.startMs >= restMs;
+    if (isPeriodOver) this.#period = { startMs: nowMs, garbageBytes, shrunkBytes };
+    if (garbageBytes < garbageBytesMin || nowMs < this.#retryAtMs) return false;
+    if (this.#options.isDiskFull()) return true;
+    const sizeBytes = this.#options.sizeBytes();
+    if (shrunkBytes >= Math.max(busyBytesMin, sizeBytes * busyShare)) return true;
+    if (!isPeriodOver) return false;
+    const hasSettled = (bytes: number, earlier: number, share: number): boolean =>
+      bytes >= Math.max(garbageBytesMin, sizeBytes * share) &&
+      Math.abs(bytes - earlier) < garbageBytesMin;
+    return (
+      hasSettled(shrunkBytes, before.shrunkBytes, restShare) ||
+      hasSettled(garbageBytes, before.garbageBytes, overwrittenShare)
+    );
+  }
+
+  async #compact(): Promise<void> {
+    const options = this.#options;
+    this.#garbageBytes = 0;
+    this.#shrunkBytes = 0;
+    if (!(await this.#waitForTurn())) return;
+    await this.#storage.checkpoint();
+    // LevelDB rewrites a table of its deepest level only if a newer table overlaps it.
+    await options.touch();
+    for (const range of piecesOf(await this.#storage.sizeBytes())) {
+      if (!(await this.#waitForTurn())) return;
+      await this.#storage.compact(range);
+    }
+    if (await this.#waitForTurn()) await this.#storage.checkpoint();
+    // LevelDB reports a failed compaction only to the next write.
+    await options.touch();
+  }
+
+  /** Returns false if the compactor was stopped. */
+  async #waitForTurn(): Promise<boolean> {
+    const options = this.#options;
+    if (!options.isDiskFull()) await options.background.slice();
+    while (options.isScanning() && !this.#stopped) await pause(this.#system.timers, scanPollMs);
+    return !this.#stopped;
+  }
+}
+
+/** The last piece includes the families after the records: the indexes by time, and hints. */
+function* piecesOf(sizeBytes: number): Generator<Range> {
+  const slotsEach = Math.ceil(slots / (Math.ceil(sizeBytes / pieceBytes) || 1));
+  for (let first = 0; first < slots; first += slotsEach) {
+    const { from, to } = slotRange(first, first + slotsEach);
+    yield { from, to: first + slotsEach < slots ? to : Buffer.of(255) };
+  }
+}

@@ -1,0 +1,387 @@
+/**
+ * The small files of a data directory, and other work with the file system that the engine does not
+ * do. A name is replaced by writing a temporary file and renaming it; a rename is durable only once
+ * the directory has been synced. One write of a name at a time.
+ */
+import { fdatasync, fsync, write, writeSync } from 'node:fs';
+import {
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  statfs,
+  writeFile,
+} from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { isError, StoreError } from '../../../base/errors.ts';
+import { makeDirectories } from '../../../base/runtime/directories.ts';
+import type { LogFile, SmallFiles } from '../storage.ts';
+
+/** By number, because a FileHandle under Yarn's Plug'n'Play cannot sync. */
+const syncFile = promisify(fsync);
+const syncData = promisify(fdatasync);
+
+const zeros = Buffer.alloc(1024 * 1024);
+/** The unit of `blocks` in the result of `stat`, on every file system. */
+const statBlockBytes = 512;
+/** More than the engine makes while it opens. A disk has no room once it can hold no more files. */
+const filesOfOpening = 32;
+/** Enough for an opening for reads. */
+const spareFiles = 12;
+
+export class DiskFiles implements SmallFiles {
+  readonly #directory: string;
+  readonly #slowness: Slowness = { lastMs: Number.NEGATIVE_INFINITY };
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  read(name: string): Promise<Buffer | undefined> {
+    const path = join(this.#directory, name);
+    return unlessAbsent(naming(path, readFile(path)), undefined);
+  }
+
+  /** undefined: there is no such file. */
+  async size(name: string): Promise<number | undefined> {
+    return (await unlessAbsent(stat(join(this.#directory, name)), undefined))?.size;
+  }
+
+  async *pieces(name: string, bytes: number): AsyncGenerator<Buffer> {
+    const file = await open(join(this.#directory, name), 'r').catch((error: unknown) => {
+      throw storeError(error);
+    });
+    try {
+      for (;;) {
+        const piece = Buffer.alloc(bytes);
+        let length = 0;
+        for (let read = -1; read !== 0 && length < bytes; length += read) {
+          read = (await file.read(piece, length, bytes - length)).bytesRead;
+        }
+        if (length > 0) yield piece.subarray(0, length);
+        if (length < bytes) return;
+      }
+    } catch (error) {
+      throw storeError(error);
+    } finally {
+      await file.close();
+    }
+  }
+
+  names(): Promise<readonly string[]> {
+    return unlessAbsent(readdir(this.#directory), []);
+  }
+
+  async write(name: string, bytes: Buffer, sync: boolean): Promise<void> {
+    const path = join(this.#directory, name);
+    const temporary = `${path}.tmp`;
+    try {
+      await withFile(temporary, 'w', async (file) => {
+        await file.writeFile(bytes);
+        if (sync) await syncFile(file.fd);
+      });
+      await rename(temporary, path);
+      if (sync) await syncDirectory(this.#directory);
+    } catch (error) {
+      await discard(temporary);
+      throw storeError(error);
+    }
+  }
+
+  async rename(name: string, to: string): Promise<void> {
+    try {
+      await rename(join(this.#directory, name), join(this.#directory, to));
+      await syncDirectory(this.#directory);
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  async remove(name: string): Promise<void> {
+    try {
+      await rm(join(this.#directory, name), { force: true });
+      await syncDirectory(this.#directory);
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  async freeBytes(): Promise<number> {
+    try {
+      const { bavail, bsize, files, ffree } = await statfs(this.#directory);
+      // Where `files` is 0, the file system has no limit of its own for them.
+      const isFullOfFiles = files > 0 && ffree < filesOfOpening;
+      return isFullOfFiles ? 0 : bavail * bsize;
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  async reserve(name: string, bytes: number): Promise<void> {
+    const path = join(this.#directory, name);
+    await this.#reserveFiles(spareFilesOf(path));
+    try {
+      const present = await unlessAbsent(stat(path), undefined);
+      if (present?.size === bytes && present.blocks * statBlockBytes >= bytes) return;
+      await withFile(path, 'w', async (file) => {
+        for (let left = bytes; left > 0; left -= zeros.length) {
+          await file.writeFile(zeros.subarray(0, left));
+        }
+        await syncFile(file.fd);
+      });
+      await syncDirectory(this.#directory);
+    } catch (error) {
+      await discard(path);
+      throw storeError(error);
+    }
+  }
+
+  /** Those that were made stay if the next one fails. */
+  async #reserveFiles(folder: string): Promise<void> {
+    try {
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      const present = (await readdir(folder)).length;
+      for (let count = present; count < spareFiles; count += 1) {
+        await writeFile(join(folder, `${count}`), '', { mode: 0o600 });
+      }
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  async release(name: string): Promise<void> {
+    try {
+      await rm(spareFilesOf(join(this.#directory, name)), { recursive: true, force: true });
+    } catch (error) {
+      throw storeError(error);
+    }
+    await this.remove(name);
+  }
+
+  async create(name: string): Promise<LogFile> {
+    try {
+      const file = await open(join(this.#directory, name), 'w', 0o600);
+      return new DiskLogFile(file, this.#directory, this.#slowness);
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+}
+
+/** A folder of empty files beside a reserve: a disk may run out of files before bytes. */
+function spareFilesOf(path: string): string {
+  return `${path}-files`;
+}
+
+/** When writing a file of this directory was last slow. */
+interface Slowness {
+  lastMs: number;
+}
+
+/**
+ * Appends are synchronous calls, as in Redis: handing one to another thread takes longer than a
+ * fast disk, and four times the latency. But waiting for a slow disk would stop the whole node. So
+ * for a while after a slow append, and during a sync, another thread does it.
+ */
+const slowMs = 50;
+const distrustMs = 10_000;
+
+class DiskLogFile implements LogFile {
+  readonly #file: FileHandle;
+  readonly #directory: string;
+  readonly #slowness: Slowness;
+  #isNamed = false;
+  #syncs = 0;
+  /** Settles when no sync is under way: the number of a closed file may belong to another one. */
+  #still = Promise.resolve();
+
+  constructor(file: FileHandle, directory: string, slowness: Slowness) {
+    this.#file = file;
+    this.#directory = directory;
+    this.#slowness = slowness;
+  }
+
+  async append(bytes: Buffer): Promise<void> {
+    const startMs = performance.now();
+    const isQuick = this.#syncs === 0 && startMs - this.#slowness.lastMs > distrustMs;
+    try {
+      for (let at = 0; at < bytes.length; ) {
+        const left = bytes.length - at;
+        at += isQuick
+          ? writeSync(this.#file.fd, bytes, at, left)
+          : await writeAside(this.#file.fd, bytes, at, left);
+      }
+    } catch (error) {
+      throw storeError(error);
+    }
+    const endMs = performance.now();
+    if (endMs - startMs > slowMs) this.#slowness.lastMs = endMs;
+  }
+
+  async sync(): Promise<void> {
+    this.#syncs += 1;
+    const synced = syncData(this.#file.fd);
+    const others = this.#still;
+    const settled = (): Promise<void> => others;
+    this.#still = synced.then(settled, settled);
+    try {
+      await synced;
+      if (!this.#isNamed) await syncDirectory(this.#directory);
+      this.#isNamed = true;
+    } catch (error) {
+      throw storeError(error);
+    } finally {
+      this.#syncs -= 1;
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#still;
+    await this.#file.close();
+  }
+}
+
+/** `fs.write` with a callback costs half as much as the method of a FileHandle. */
+function writeAside(fd: number, bytes: Buffer, start: number, length: number): Promise<number> {
+  return new Promise((settle, fail) => {
+    write(fd, bytes, start, length, null, (error, written) => {
+      if (error === null) settle(written);
+      else fail(error);
+    });
+  });
+}
+
+/** Creates the directory, readable by its owner only, and syncs its name. */
+export async function makeDirectory(path: string): Promise<void> {
+  makeDirectories(path, 0o700);
+  await syncDirectory(dirname(resolve(path)));
+}
+
+/** A file system that keeps names by itself, as /proc, answers EINVAL. */
+export function syncDirectory(path: string): Promise<void> {
+  return syncPath(path).catch((error: unknown) => {
+    if (!(isError(error) && 'code' in error && error.code === 'EINVAL')) throw error;
+  });
+}
+
+/** Syncs the files of a directory whose names match; a file may disappear meanwhile. */
+export async function syncFiles(directory: string, names: RegExp): Promise<void> {
+  for (const name of await readdir(directory)) {
+    if (names.test(name)) await unlessAbsent(syncPath(join(directory, name)), undefined);
+  }
+}
+
+export async function directoryBytes(path: string): Promise<number> {
+  let sum = 0;
+  for (const name of await unlessAbsent(readdir(path), [])) {
+    const file = await unlessAbsent(stat(join(path, name)), undefined);
+    sum += file?.size ?? 0;
+  }
+  return sum;
+}
+
+export interface DirectoryEntry {
+  readonly name: string;
+  readonly isDirectory: boolean;
+  readonly modifiedAtMs: number;
+}
+
+/** Follows symbolic links. Empty if the directory does not exist. */
+export async function listDirectory(path: string): Promise<readonly DirectoryEntry[]> {
+  const entries: DirectoryEntry[] = [];
+  for (const name of await unlessAbsent(readdir(path), [])) {
+    // A broken link is still listed, so that reading it reports the problem.
+    const found = await stat(join(path, name)).catch(() => undefined);
+    const modifiedAtMs = found?.mtimeMs ?? Number.POSITIVE_INFINITY;
+    entries.push({ name, isDirectory: found?.isDirectory() === true, modifiedAtMs });
+  }
+  return entries;
+}
+
+export function removeDirectory(path: string): Promise<void> {
+  return unlessAbsent(rm(path, { recursive: true, force: true }), undefined);
+}
+
+export async function exists(path: string): Promise<boolean> {
+  return (await unlessAbsent(stat(path), undefined)) !== undefined;
+}
+
+/** The last `bytesMax` bytes as latin1 text; empty if there is no such file. */
+export async function fileTail(path: string, bytesMax: number): Promise<string> {
+  const size = (await unlessAbsent(stat(path), undefined))?.size ?? 0;
+  if (size === 0) return '';
+  return withFile(path, 'r', async (file) => {
+    const tail = Buffer.alloc(Math.min(size, bytesMax));
+    const { bytesRead } = await file.read(tail, 0, tail.length, size - tail.length);
+    return tail.toString('latin1', 0, bytesRead);
+  });
+}
+
+/** Converts any failure of the engine or the file system into a StoreError. */
+export function storeError(error: unknown): StoreError {
+  if (error instanceof StoreError) return error;
+  const cause = isError(error) && isError(error.cause) ? error.cause : error;
+  const text = isError(cause) ? cause.message : String(cause);
+  const code = isError(cause) && 'code' in cause ? String(cause.code) : '';
+  if (code === 'LEVEL_LOCKED') return new StoreError('locked', undefined, error);
+  if (code === 'LEVEL_CORRUPTION') return new StoreError('corrupt', text, error);
+  if (closedCodes.has(code)) return new StoreError('closed', undefined, error);
+  if (/ENOSPC|EDQUOT/.test(code) || /No space left|quota exceeded/i.test(text)) {
+    return new StoreError('full', undefined, error);
+  }
+  return new StoreError('io', text, error);
+}
+
+const closedCodes = new Set([
+  'LEVEL_DATABASE_NOT_OPEN',
+  'LEVEL_ITERATOR_NOT_OPEN',
+  'LEVEL_BATCH_NOT_OPEN',
+  'LEVEL_SNAPSHOT_NOT_OPEN',
+  'LEVEL_STATUS_NOT_OPEN',
+]);
+
+async function withFile<T>(
+  path: string,
+  flags: 'r' | 'w',
+  use: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  const file = await open(path, flags, 0o600);
+  try {
+    return await naming(path, use(file));
+  } finally {
+    await file.close();
+  }
+}
+
+/** What fails in a file that is open does not say in which. */
+async function naming<T>(path: string, work: Promise<T>): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (isError(error) && !error.message.includes(path)) error.message += ` '${path}'`;
+    throw error;
+  }
+}
+
+function syncPath(path: string): Promise<void> {
+  return withFile(path, 'r', (file) => syncFile(file.fd));
+}
+
+/** Removes a file after a failure, to free its space. A failure of this is ignored. */
+async function discard(path: string): Promise<void> {
+  await rm(path, { force: true }).catch(() => undefined);
+}
+
+async function unlessAbsent<T, U>(work: Promise<T>, otherwise: U): Promise<T | U> {
+  try {
+    return await work;
+  } catch (error) {
+    if (isError(error) && 'code' in error && error.code === 'ENOENT') return otherwise;
+    throw storeError(error);
+  }
+}

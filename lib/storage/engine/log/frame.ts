@@ -1,0 +1,66 @@
+/**
+ * The form in which a batch lies in the commit log, and in the object buffer until the engine has
+ * it.
+ *
+ *   frame = length u32 | crc32 of all behind it u32 | number u48 | synced u48 | 4 bytes 0 | entries
+ *   entry = row length u32 (2^32 - 1: deleted) | key length u32 | hash u32 | 8 bytes | key | row
+ *
+ * Lengths and hashes are little-endian. Frames and entries begin at multiples of 8 bytes. Frames
+ * are numbered without a gap, over all openings; *synced* is the last one that was on the disk when
+ * this one was written. The last 8 bytes of an entry's head are 0 in the log: the buffer uses them.
+ */
+import { readU48, view, writeU48 } from '../../../base/bytes.ts';
+import type { Crc32 } from '../row.ts';
+import type { RowChange } from '../storage.ts';
+
+export const frameHeadBytes = 24;
+export const entryHeadBytes = 20;
+/** The row length of a deletion, as a signed integer. */
+export const deletedLength = -1;
+const crcAt = 4;
+const crcEnd = 8;
+const numberAt = 8;
+const syncedAt = 14;
+const restAt = 20;
+
+export function frameLength(changes: readonly RowChange[]): number {
+  let length = frameHeadBytes;
+  for (const { key, row } of changes) length += entryLength(key.length, row?.length ?? 0);
+  return length;
+}
+
+export function entryLength(keyLength: number, rowLength: number): number {
+  const length = entryHeadBytes + keyLength + rowLength + 7;
+  return length - (length % 8);
+}
+
+export function sealFrame(frame: Buffer, number: number, synced: number, crc32: Crc32): void {
+  writeU48(frame, number, numberAt);
+  writeU48(frame, synced, syncedAt);
+  frame.fill(0, restAt, frameHeadBytes);
+  frame.writeUInt32LE(crc32(view(frame, crcEnd, frame.length)), crcAt);
+}
+
+export function frameNumber(bytes: Buffer, start = 0): number {
+  return readU48(bytes, start + numberAt);
+}
+
+export function frameSynced(frame: Buffer): number {
+  return readU48(frame, syncedAt);
+}
+
+/**
+ * The frames whose checksum holds. Stops at a damaged length, because the next frame cannot be
+ * found.
+ */
+export function soundFrames(bytes: Buffer, start: number, crc32: Crc32): Buffer[] {
+  const frames: Buffer[] = [];
+  for (let at = start; at + frameHeadBytes <= bytes.length; ) {
+    const length = bytes.readUInt32LE(at);
+    if (length < frameHeadBytes || length % 8 !== 0 || at + length > bytes.length) break;
+    const frame = bytes.subarray(at, at + length);
+    if (crc32(frame.subarray(crcEnd)) === frame.readUInt32LE(crcAt)) frames.push(frame);
+    at += length;
+  }
+  return frames;
+}

@@ -1,0 +1,107 @@
+/**
+ * Connects the parts that manage disk space. Each measurement of free space may start a compaction,
+ * lend out the ballast or restore it.
+ */
+import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { Ballast } from './ballast.ts';
+import { Compactor } from './compactor.ts';
+import { DiskSpace } from './disk-space.ts';
+import type { GroupCommit } from './group-commit.ts';
+import type { Storage } from './storage.ts';
+
+/** Upper bounds of LevelDB's overhead: for a row with its index row, and for its own files. */
+const rowOverheadBytes = 48;
+const fixedOverheadBytes = 2 * 1024 * 1024;
+/** The most that one LevelDB compaction usually writes before it frees anything. */
+const compactionBytesMax = 27 * 1024 * 1024;
+const cursorBytes = 256 * 1024;
+
+export interface ReclaimerOptions {
+  readonly commit: GroupCommit;
+  readonly ballast: Ballast;
+  readonly background: Background;
+  sizeBytes(): number;
+  isWritable(): boolean;
+  isScanning(): boolean;
+}
+
+export class Reclaimer {
+  readonly space: DiskSpace;
+  readonly compactor: Compactor;
+  readonly #storage: Storage;
+  readonly #options: ReclaimerOptions;
+  #liveBytes = 0;
+  #acceptedBeforeScan = 0;
+  #isEstimateDue = false;
+
+  constructor(storage: Storage, system: System, options: ReclaimerOptions) {
+    const { commit, ballast } = options;
+    this.#storage = storage;
+    this.#options = options;
+    this.space = new DiskSpace(system, {
+      freeBytes: () => storage.files.freeBytes(),
+      sizeBytes: () => storage.sizeBytes(),
+      temporaryBytes: async () => (options.isWritable() ? storage.remainsBytes() : 0),
+      borrowedBytes: () => ballast.lentBytes,
+      writes: commit,
+      checkpoint: () => storage.checkpoint(),
+      onMeasured: () => this.#onMeasured(),
+    });
+    this.compactor = new Compactor(storage, system, {
+      ...options,
+      isDiskFull: () => this.space.isFull,
+      touch: () => commit.write([], []),
+    });
+  }
+
+  /** How many slots a scan may read with one cursor: few, if pinned tables could fill the disk. */
+  get slotsPerCursor(): number {
+    const { freeBytes, reserveBytes, sizeBytes } = this.space;
+    if (freeBytes > reserveBytes + sizeBytes) return Number.POSITIVE_INFINITY;
+    return Math.ceil((2 ** 14 * cursorBytes) / Math.max(1, sizeBytes));
+  }
+
+  /**
+   * The count of garbage does not survive a restart. It is estimated from the scan that follows
+   * each opening, as the size on the disk less the rows that the scan has found.
+   */
+  scanStarted(): void {
+    this.#liveBytes = fixedOverheadBytes;
+    this.#acceptedBeforeScan = this.#options.commit.acceptedBytes;
+    this.#isEstimateDue = false;
+  }
+
+  scanned(key: Buffer, row: Buffer): void {
+    this.#liveBytes += 2 * key.length + row.length + rowOverheadBytes;
+  }
+
+  scanFinished(): void {
+    this.#isEstimateDue = true;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.compactor.stop(), this.space.stop()]);
+  }
+
+  async #onMeasured(): Promise<void> {
+    const { ballast, isWritable } = this.#options;
+    if (!isWritable()) return;
+    const { isFull, freeBytes } = this.space;
+    if (this.#isEstimateDue) await this.#estimateGarbage();
+    this.compactor.poll();
+    if (ballast.lentBytes === 0) {
+      // During a pass, a reader may keep the input of one compaction until the next has finished.
+      const neededBytes = compactionBytesMax * (this.compactor.isRunning ? 2 : 1);
+      if (isFull && freeBytes < neededBytes) await ballast.lend();
+    } else if (!isFull && !this.compactor.isRunning) await ballast.restore();
+  }
+
+  async #estimateGarbage(): Promise<void> {
+    this.#isEstimateDue = false;
+    const sizeBytes = (await this.#storage.sizeBytes()) - (await this.#storage.remainsBytes());
+    // Recent writes may be in both the commit log and the engine.
+    const newBytes = 2 * (this.#options.commit.acceptedBytes - this.#acceptedBeforeScan);
+    this.compactor.count(Math.max(0, sizeBytes - this.#liveBytes - newBytes), 0);
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * What a node stores beside a record of its own or a hint; it is local and never replicated:
+ *
+ *   mine      the epoch and the actors under which this node writes the key (actor-rule.ts). They
+ *             live with the record: a node that lost the record cannot use them again.
+ *   standing  how the record counts (standing.ts) and which agenda row it has, so that every row
+ *             says by itself what it contributes to the running totals
+ *
+ *   body = standing u8 | agenda instant u48 | epoch u48 | actors n u8 | n times u48
+ *        | record (causal/record-codec)
+ */
+import { assert } from '../../base/assert.ts';
+import { copyInto, readU48, view, writeU48 } from '../../base/bytes.ts';
+import type { Record, Stamp, VersionVector } from '../../model/causal/record.ts';
+import {
+  decodeRecord,
+  decodeVersionVector,
+  recordBytes,
+  writeRecord,
+} from '../../model/causal/record-codec.ts';
+import {
+  type PlainWrite,
+  placeOfActor,
+  soleDot,
+  successorBytes,
+  writeSuccessor,
+} from '../../model/causal/successor.ts';
+import { isExpired } from '../../model/causal/visible.ts';
+import { bodyEnd, bodyStart, type Crc32, newRow, seal } from '../engine/row.ts';
+import { actorFor, type Mine } from './actor-rule.ts';
+import {
+  isOver,
+  liveUntil,
+  type Noted,
+  type Standing,
+  standingCodes,
+  standingOf,
+} from './standing.ts';
+
+const standings = Object.keys(standingCodes) as readonly Standing[];
+const live = liveUntil(0);
+
+interface Bookkeeping extends Noted {
+  readonly mine: Mine;
+}
+
+export interface StoredRecord extends Bookkeeping {
+  readonly record: Record;
+}
+
+const epochAt = 7;
+const actorCountAt = 13;
+const headBytes = 14;
+const actorBytes = 6;
+
+function storedBytes({ mine, record }: StoredRecord): number {
+  return headBytes + mine.actors.length * actorBytes + recordBytes(record);
+}
+
+function writeStored(target: Buffer, offset: number, stored: StoredRecord): number {
+  const { standing, agendaAtMs, mine } = stored;
+  target[offset] = standingCodes[standing];
+  writeU48(target, agendaAtMs, offset + 1);
+  writeU48(target, mine.epoch, offset + epochAt);
+  target[offset + actorCountAt] = mine.actors.length;
+  let at = offset + headBytes;
+  for (const actor of mine.actors) at = writeU48(target, actor, at);
+  return writeRecord(target, at, stored.record);
+}
+
+/** The whole row under its key. */
+export function sealStored(key: Buffer, stored: StoredRecord, crc32: Crc32): Buffer {
+  const row = newRow(storedBytes(stored));
+  writeStored(row, bodyStart, stored);
+  seal(key, row, crc32);
+  return row;
+}
+
+/** The row of a record in its stored form; epoch and actors stay as in the previous row. */
+export function sealEncoded(
+  key: Buffer,
+  record: Buffer,
+  noted: Noted,
+  previous: Buffer | undefined,
+  crc32: Crc32,
+): Buffer {
+  const before = previous ?? noBookkeeping;
+  const recordAt = recordStart(before);
+  const row = newRow(recordAt - bodyStart + record.length);
+  startRow(row, noted, before, recordAt);
+  copyInto(row, recordAt, record);
+  seal(key, row, crc32);
+  return row;
+}
+
+/**
+ * The place of this node's first actor for the key (`placeOfActor`); -1 if it has none, or the
+ * record must be decoded.
+ */
+export function placeOfWriter(row: Buffer, last: Stamp): number {
+  if (row[bodyStart + actorCountAt] === 0) return -1;
+  const actor = readU48(row, bodyStart + headBytes);
+  return placeOfActor(row, recordStart(row), actor, last);
+}
+
+export function epochOf(row: Buffer): number {
+  return readU48(row, bodyStart + epochAt);
+}
+
+/** The row of a plain write over `previous`; epoch and actors stay as they are. */
+export function sealSuccessor(
+  key: Buffer,
+  previous: Buffer,
+  write: PlainWrite,
+  noted: Noted,
+  crc32: Crc32,
+): Buffer {
+  const recordAt = recordStart(previous);
+  const row = newRow(recordAt - bodyStart + successorBytes(previous, recordAt, write));
+  startRow(row, noted, previous, recordAt);
+  writeSuccessor(row, recordAt, previous, recordAt, write);
+  seal(key, row, crc32);
+  return row;
+}
+
+/** Writes everything before the record; epoch and actors are copied from `previous`. */
+function startRow(row: Buffer, noted: Noted, previous: Buffer, recordAt: number): void {
+  row[bodyStart] = standingCodes[noted.standing];
+  writeU48(row, noted.agendaAtMs, bodyStart + 1);
+  for (let at = bodyStart + epochAt; at < recordAt; at += 1) row[at] = previous[at] as number;
+}
+
+/** The beginning of a row without an epoch and actors. */
+const noBookkeeping: Buffer = Buffer.alloc(bodyStart + headBytes);
+
+/** A sealed row; values of the record are views of it. */
+export function readStored(row: Buffer): StoredRecord {
+  const { standing, agendaAtMs } = readStanding(row);
+  return { standing, agendaAtMs, mine: readMine(row), record: readRecord(row) };
+}
+
+export function readRecord(row: Buffer): Record {
+  return decodeRecord(row, recordStart(row), bodyEnd(row));
+}
+
+export function versionVectorIn(row: Buffer): VersionVector {
+  return decodeVersionVector(row, recordStart(row));
+}
+
+/** The highest stamp that the record has seen. */
+export function newestStampIn(row: Buffer): Stamp {
+  let newest = 0;
+  for (const { stamp } of versionVectorIn(row)) newest = Math.max(newest, stamp);
+  return newest;
+}
+
+export function readMine(row: Buffer): Mine {
+  const epoch = epochOf(row);
+  const first = bodyStart + headBytes;
+  // The usual record has one, and an array that grows begins with room for many.
+  if (row[bodyStart + actorCountAt] === 1) return { epoch, actors: [readU48(row, first)] };
+  const actors: number[] = [];
+  const recordAt = recordStart(row);
+  for (let at = first; at < recordAt; at += actorBytes) actors.push(readU48(row, at));
+  return { epoch, actors };
+}
+
+export function readStanding(row: Buffer): Noted {
+  const code = row[bodyStart] as number;
+  if (code === standingCodes.live) return live;
+  const standing = standings[code];
+  assert(standing !== undefined, 'a checked row has a known standing');
+  return { standing, agendaAtMs: readU48(row, bodyStart + 1) };
+}
+
+/** The record of a sealed row in its stored form: a view. */
+export function recordIn(row: Buffer): Buffer {
+  return view(row, recordStart(row), bodyEnd(row));
+}
+
+/** The offset at which the record itself begins. */
+export function recordStart(row: Buffer): number {
+  return bodyStart + headBytes + (row[bodyStart + actorCountAt] ?? 0) * actorBytes;
+}
+
+/**
+ * Whether all that the record has seen is one write, named by this node, whose value expires: its
+ * actor was drawn for it.
+ */
+export function isOnlyWrite(row: Buffer): boolean {
+  const dot = soleDot(recordIn(row));
+  return dot !== undefined && dot.actor === actorFor(dot.stamp, epochOf(row));
+}
+
+/** Whether the row of an element shows something. */
+export function isAlive(row: Buffer | undefined): boolean {
+  return row !== undefined && !isOver(readStanding(row).standing);
+}
+
+/** Whether the record of a row has no live value left, by this clock. */
+export function isDead(row: Buffer, nowMs: number): boolean {
+  const { standing, agendaAtMs } = readStanding(row);
+  if (standing === 'deleted') return true;
+  // A clock that has stepped back shows an expired value again.
+  if (!isExpired(agendaAtMs, nowMs)) return false;
+  if (standing === 'expired') return true;
+  return isOver(standingOf(readRecord(row), nowMs).standing);
+}

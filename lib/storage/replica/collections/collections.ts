@@ -1,0 +1,335 @@
+/**
+ * The collections in memory. One is read when a command first needs it, and from then on follows
+ * the newest rows of its elements, committed or not, whatever wrote them, until others need the
+ * room (held-collections.ts).
+ */
+import { own } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import { LinkedMap } from '../../../base/linked-map.ts';
+import type { Stamp } from '../../../model/causal/record.ts';
+import { isCrate } from '../../engine/element-keys.ts';
+import type { Store } from '../../engine/store.ts';
+import { isNamed } from '../../records/fills.ts';
+import type { FlushStamps } from '../../records/flush-stamps.ts';
+import { collectionIn, fillsOf } from '../../records/head-row.ts';
+import { headPlaceOf, keyIdOf, type Place } from '../../records/place.ts';
+import { readStanding, versionVectorIn } from '../../records/stored-record.ts';
+import type { Pending } from '../rows/overlay.ts';
+import { Collection } from './collection.ts';
+import { CollectionReading, type ReadingPorts } from './collection-reading.ts';
+import { type HeldCollection, HeldCollections } from './held-collections.ts';
+import { LoadBudget } from './load-budget.ts';
+import { LoadPace } from './load-pace.ts';
+
+export interface CollectionsOptions extends ReadingPorts {
+  readonly bytesMax: number;
+  flushed(): FlushStamps;
+  /** The rows of the elements of a key that are not committed yet. */
+  pendingElementsOf(head: Place): readonly Pending[];
+  /** False: the storage certainly holds no element of the key. */
+  mayHoldElements(head: Place): boolean;
+}
+
+/** Lower bound of the limits on loads, which keeps them useful with a tiny cache. */
+const loadBytesMin = 2 * 1024 * 1024;
+/** Number of keys that are remembered as too large to prefetch. */
+const abandonedMax = 10_000;
+/** Loading this many bytes costs about as much as loading one more row. */
+const rowCostBytes = 1024;
+
+export class Collections {
+  readonly #store: Store;
+  readonly #options: CollectionsOptions;
+  readonly #held: HeldCollections;
+  readonly #pace = new LoadPace();
+  readonly #budget: LoadBudget;
+  /** The sizes at which prefetches were abandoned, by key id. */
+  readonly #abandoned = new LinkedMap<string, number>();
+  /** By the id of the key. */
+  readonly #readings = new Map<string, CollectionReading>();
+
+  constructor(store: Store, options: CollectionsOptions) {
+    this.#store = store;
+    this.#options = options;
+    this.#held = new HeldCollections(options.bytesMax);
+    this.#budget = new LoadBudget(Math.max(options.bytesMax / 2, loadBytesMin));
+  }
+
+  get bytes(): number {
+    return this.#held.bytes;
+  }
+
+  /** Most of their share is free. */
+  get isRoomy(): boolean {
+    return this.#held.bytes < this.#options.bytesMax / 2;
+  }
+
+  /** How many elements of a key are in memory. */
+  countOf({ id }: Place): number {
+    const collection = this.#held.get(id)?.collection;
+    return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
+  }
+
+  /** See `Collection`; none if it is not in memory. */
+  holesOf({ id }: Place): readonly Place[] {
+    return this.#held.get(id)?.collection.holes ?? [];
+  }
+
+  isBeingRead({ id }: Place): boolean {
+    return this.#readings.has(id);
+  }
+
+  /** Nothing is held or being read. */
+  get isIdle(): boolean {
+    return this.#held.count + this.#readings.size === 0;
+  }
+
+  /** The collection of a key, if it is in memory; that does not count as a use. */
+  glance(head: Place): Collection | undefined {
+    const collection = this.#held.count === 0 ? undefined : this.#valid(head)?.collection;
+    return collection?.summary === undefined ? collection : undefined;
+  }
+
+  /**
+   * The collection of a key if only its summary is cached; this counts as a use. `glance`, `find`
+   * and `isMissing` treat such a key as not cached.
+   */
+  findSummarized(head: Place): Collection | undefined {
+    const held = this.#held.count === 0 ? undefined : this.#valid(head);
+    if (held?.collection.summary === undefined) return undefined;
+    held.wasUsed = true;
+    return held.collection;
+  }
+
+  /**
+   * As `glance`, and a use; for a key that certainly has no elements a new one, which may take the
+   * room of others. `row`: the newest one of the key.
+   */
+  find(head: Place, row: Buffer | undefined): Collection | undefined {
+    const held = this.#valid(head);
+    if (held !== undefined && held.collection.summary === undefined) {
+      held.wasUsed = true;
+      return held.collection;
+    }
+    const flushStamp = this.#options.flushed().of(head.db);
+    const mayHoldElements = this.#options.mayHoldElements(head);
+    const isString = row !== undefined && holdsString(row);
+    if (mayHoldElements && !isString) return undefined;
+    const collection = collectionUnder(head, row, flushStamp);
+    // There may be some that the string has not seen: those are read the next time.
+    if (!mayHoldElements) this.#held.keep(head.id, collection);
+    return collection;
+  }
+
+  /**
+   * Whether the elements of a key have to be loaded before it can be worked on. A string has none
+   * that show. After a start any key may have some, as far as is known, so this saves a search.
+   */
+  isMissing(head: Place, row: Buffer | undefined): boolean {
+    if (row !== undefined && holdsString(row)) return false;
+    return this.glance(head) === undefined && this.#options.mayHoldElements(head);
+  }
+
+  /**
+   * Reads a collection; afterwards `find` has it, unless the key was deleted meanwhile. `row`: the
+   * newest one of the key.
+   */
+  load(head: Place, row: Buffer | undefined): Later<void> {
+    if (this.find(head, row) !== undefined) return undefined;
+    return this.#demand(head, row);
+  }
+
+  /** Reads the elements that a string has not seen, which no command looks for. */
+  loadBelow(head: Place, row: Buffer | undefined): Later<void> {
+    if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
+    return this.#demand(head, row);
+  }
+
+  #demand(head: Place, row: Buffer | undefined): Later<void> {
+    const reading = this.#readings.get(head.id) ?? this.#begin(head, row && own(row));
+    reading.bytesMax = Number.POSITIVE_INFINITY;
+    return reading.done;
+  }
+
+  /** Loads a collection that no command waits for, if it fits into the free part of the budget. */
+  loadAhead(head: Place, row: Buffer | undefined): Later<void> {
+    return this.#prefetch(head, row, this.#options.bytesMax - this.#held.bytes);
+  }
+
+  /** True if the last prefetch of this key exceeded its limit. */
+  isTooLarge({ id }: Place): boolean {
+    return this.#abandoned.has(id);
+  }
+
+  #prefetch(head: Place, row: Buffer | undefined, roomBytes: number): Later<void> {
+    if (this.find(head, row) !== undefined) return undefined;
+    const running = this.#readings.get(head.id);
+    if (running !== undefined) return running.done;
+    const bytesMax = Math.max(roomBytes, loadBytesMin);
+    // Retry only with much more room than last time.
+    if (bytesMax < 1.5 * (this.#abandoned.get(head.id) ?? 0)) return undefined;
+    const reading = this.#begin(head, row && own(row));
+    reading.bytesMax = bytesMax;
+    return reading.done;
+  }
+
+  /** An element was looked up: its collection may be read for later, and nothing waits for it. */
+  loadBehind(head: Place, row: Buffer | undefined): void {
+    if (this.isBeingRead(head)) return;
+    // Loads in flight may already have claimed the free space.
+    const isRoomy = this.isRoomy && !this.#budget.isContended;
+    if (!isRoomy && !this.#pace.admits()) return;
+    const ended = isRoomy ? nothing : () => this.#pace.loaded(this.#costInRows(head));
+    outcomeOf(() => this.#prefetch(head, row, this.#options.bytesMax), ended, ended);
+  }
+
+  /** The cost of the last load of a key. Large rows count as several. */
+  #costInRows(head: Place): number {
+    const bytes = this.#abandoned.get(head.id) ?? this.#held.get(head.id)?.bytes ?? 0;
+    return Math.max(this.countOf(head), Math.floor(bytes / rowCostBytes));
+  }
+
+  /** See `HeldCollections.shrinkPinned`. */
+  shrinkPinned({ id }: Place): void {
+    this.#held.shrinkPinned(id);
+  }
+
+  /** None of these makes room for others until the answer is called. */
+  need(heads: readonly Place[]): () => void {
+    return this.#held.need(heads);
+  }
+
+  /** A new row of an element; undefined: the `previous` one was deleted. */
+  elementChanged(place: Place, row: Buffer | undefined, previous?: Buffer): void {
+    const head = headPlaceOf(place);
+    const headEnd = head.storageKey.length;
+    this.#readings.get(head.id)?.elementChanged(place, row, previous);
+    const held = this.#held.get(head.id);
+    if (held === undefined) return;
+    const { collection } = held;
+    if (isCrate(place.storageKey, headEnd)) {
+      // One that comes late. Those of this node are there before they count.
+      const counts = isNamed(collection.fills, place.storageKey, headEnd);
+      if (counts && !place.isNew) collection.isDoubtful = true;
+      return;
+    }
+    if (place.changedIn !== collection && !collection.isNoChange(row, previous)) {
+      if (collection.summary === undefined) collection.take(place.storageKey, headEnd, row);
+      else collection.isDoubtful = true;
+    }
+    place.changedIn = undefined;
+    collection.latest = place;
+    this.#held.weigh(held);
+  }
+
+  /** Growth is checked against the budget here, because no transaction is half applied. */
+  elementCommitted(place: Place): void {
+    const collection = this.#held.get(headPlaceOf(place).id)?.collection;
+    // Its place lies in a page of memory with those of many others, which would all stay.
+    if (collection?.latest === place) collection.latest = undefined;
+    this.#held.trim();
+  }
+
+  /** A new row of a key that has elements, or had some. */
+  headChanged({ id, db }: Place, row: Buffer | undefined): void {
+    this.#readings.get(id)?.headChanged(row);
+    if (row === undefined || collectionIn(row) === 0) this.#abandoned.delete(id);
+    const held = this.#held.get(id);
+    if (held === undefined) return;
+    const { collection } = held;
+    const next =
+      row === undefined
+        ? collection.flushedBy(this.#options.flushed().of(db), true)
+        : collection.followRow(row) && collection;
+    if (!next) this.#held.drop(id);
+    else {
+      held.collection = next;
+      this.#held.weigh(held);
+    }
+  }
+
+  /** A change of a key or element was refused, which the collection in memory has followed. */
+  forgetKey(place: Place): void {
+    this.spoilReading(place);
+    this.#held.drop(keyIdOf(place));
+  }
+
+  /** The same for a change that a unit takes back in memory by itself. */
+  spoilReading(place: Place): void {
+    this.#readings.get(keyIdOf(place))?.spoil();
+  }
+
+  /** The rows in memory may not be those of the storage. */
+  forget(): void {
+    this.#held.clear();
+    for (const reading of this.#readings.values()) reading.spoil();
+  }
+
+  /** What is in memory of a key, and right under the flushes in force. */
+  #valid({ id, db }: Place): HeldCollection | undefined {
+    const held = this.#held.get(id);
+    if (held === undefined || held.collection.isDoubtful) return undefined;
+    const flushStamp = this.#options.flushed().of(db);
+    if (held.collection.flushStamp === flushStamp) return held;
+    const left = held.collection.flushedBy(flushStamp);
+    if (left === undefined) return undefined;
+    held.collection = left;
+    this.#held.weigh(held);
+    return held;
+  }
+
+  #begin(head: Place, row: Buffer | undefined): CollectionReading {
+    const { id } = head;
+    const collection = collectionUnder(head, row, this.#options.flushed().of(head.db));
+    const reading = new CollectionReading(
+      this.#store,
+      this.#options,
+      head,
+      collection,
+      this.#budget,
+    );
+    this.#readings.set(id, reading);
+    reading.read(this.#options.pendingElementsOf(head)).then(
+      (read) => {
+        this.#readings.delete(id);
+        this.#noteAbandoned(id, reading.abandonedAtBytes);
+        if (read !== undefined) {
+          // Readers must still wait for the commit of an element that was added to the summary.
+          read.latest = this.#held.get(id)?.collection.latest;
+          this.#held.keep(id, read);
+        }
+        reading.done.settle();
+      },
+      (error: unknown) => {
+        this.#readings.delete(id);
+        // A block that cannot be read names no row: only the check of all of them counts it.
+        const isCorrupt = error instanceof StoreError && error.code === 'corrupt';
+        if (isCorrupt && this.#store.state === 'ok') this.#store.recount();
+        reading.done.fail(error);
+      },
+    );
+    return reading;
+  }
+
+  #noteAbandoned(id: string, bytes: number): void {
+    if (bytes === 0) this.#abandoned.delete(id);
+    else this.#abandoned.set(id, bytes);
+    const { size, oldest } = this.#abandoned;
+    if (size > abandonedMax && oldest !== undefined) this.#abandoned.delete(oldest.key);
+  }
+}
+
+/** One without elements, under this row of its key. */
+function collectionUnder(
+  { hash32 }: Place,
+  row: Buffer | undefined,
+  flushStamp: Stamp,
+): Collection {
+  const vv = row && versionVectorIn(row);
+  return new Collection(flushStamp, hash32, vv, row && fillsOf(row));
+}
+
+function holdsString(row: Buffer): boolean {
+  return collectionIn(row) === 0 && readStanding(row).standing !== 'deleted';
+}

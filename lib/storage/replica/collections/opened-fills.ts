@@ -1,0 +1,90 @@
+/**
+ * The elements of a collection while it is read from crates. It has one fill (fills.ts), or several
+ * where two sides of a split have made it anew: then each is kept apart until all rows of elements
+ * are known, because such a row says which fills it has seen.
+ */
+import { mapKey } from '../../../base/bytes.ts';
+import type { Dot, Sibling, VersionVector } from '../../../model/causal/record.ts';
+import { covered } from '../../../model/causal/version-vector.ts';
+import { elementsIn, kindOf } from '../../../model/collections/crates.ts';
+import type { Elements } from '../../../model/collections/elements.ts';
+
+interface Opened {
+  readonly fill: Dot;
+  readonly kind: number;
+  readonly elements: Elements;
+}
+
+/** Taken over in one step. */
+const stepElements = 500;
+
+export class OpenedFills {
+  readonly #newElements: () => Elements;
+  /** The one that was made last comes last. */
+  readonly #opened: Opened[] = [];
+
+  constructor(newElements: () => Elements) {
+    this.#newElements = newElements;
+  }
+
+  get bytes(): number {
+    return this.#opened.reduce((sum, { elements }) => sum + elements.bytes, 0);
+  }
+
+  /** Takes over a crate, in short steps. */
+  *open(fill: Dot, crate: Buffer): Generator<void> {
+    const { elements } = this.#find(fill) ?? this.#begin(fill, kindOf(crate));
+    let count = 0;
+    for (const { name, value } of elementsIn(crate)) {
+      elements.add(name, value);
+      count += 1;
+      if (count % stepElements === 0) yield;
+    }
+    yield;
+  }
+
+  #find(fill: Dot): Opened | undefined {
+    return this.#opened.find((one) => one.fill === fill);
+  }
+
+  #begin(fill: Dot, kind: number): Opened {
+    const opened = { fill, kind, elements: this.#newElements() };
+    this.#opened.push(opened);
+    this.#opened.sort((a, b) => a.fill.stamp - b.fill.stamp || a.fill.actor - b.fill.actor);
+    return opened;
+  }
+
+  /**
+   * An element has a row of its own: what that has seen is over, and of the rest the latest value
+   * counts. False: no crate has elements of this kind.
+   */
+  read(name: string, kind: number, seen: VersionVector, shown: Sibling | undefined): boolean {
+    const opened = this.#opened.filter((one) => one.kind === kind);
+    const newest = opened.at(-1);
+    if (newest === undefined) return false;
+    for (const { fill, elements } of opened) if (covered(seen, fill)) elements.delete(name);
+    if (shown === undefined) return true;
+    const isLater = ({ fill, elements }: Opened): boolean =>
+      fill.stamp > shown.order && elements.has(name);
+    if (opened.some(isLater)) return true;
+    for (const { elements } of opened) elements.delete(name);
+    newest.elements.add(name, mapKey(shown.bytes));
+    return true;
+  }
+
+  /** Puts everything into the collection, in short steps. */
+  *end(kinds: Map<number, Elements>): Generator<void> {
+    for (const { kind, elements } of this.#opened) {
+      const earlier = kinds.get(kind);
+      if (earlier === undefined) kinds.set(kind, elements);
+      else {
+        let count = 0;
+        for (const { name, value } of elements) {
+          earlier.set(name, value);
+          count += 1;
+          if (count % stepElements === 0) yield;
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,318 @@
+/**
+ * Deleting a key of any size is one write; the rows of its elements are removed behind it. What the
+ * version vector of the key covers cannot come back as long as the key remembers that, so each
+ * replica removes them by itself, and forgets a dead key only once it has no elements left.
+ *
+ * A key whose time is over covers nothing by that. Its elements stay until all owners have agreed
+ * that it does (replication/antientropy/reaper.ts): else the next life of the key, begun by a node that has
+ * removed them, would bring back those of an owner that has not.
+ */
+import { StoreError } from '../../base/errors.ts';
+import type { Later } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { sideBySide } from '../../base/runtime/side-by-side.ts';
+import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
+import type { Stamp, VersionVector } from '../../model/causal/record.ts';
+import { wallMsOf } from '../../model/causal/stamp-clock.ts';
+import { join, nothingSeen } from '../../model/causal/version-vector.ts';
+import { crateRange, elementRange, fillOf, isCrate } from '../engine/element-keys.ts';
+import type { Put } from '../engine/storage.ts';
+import type { Store } from '../engine/store.ts';
+import { isNamed } from '../records/fills.ts';
+import { collectionIn, covers, fillsOf } from '../records/head-row.ts';
+import { type Place, placeOfStorageKey } from '../records/place.ts';
+import { isDead, versionVectorIn } from '../records/stored-record.ts';
+import { largeMin } from './collections/found-keys.ts';
+import { LongRemovals } from './long-removals.ts';
+import type { Replica } from './replica.ts';
+import { pagesOf, type RowPage } from './rows/row-pages.ts';
+import { nonEmpty } from './rows/rows.ts';
+
+/** Rows that are judged in one turn. */
+const pageRows = 250;
+/** The same for several keys together. */
+const groupRows = 750;
+/** What a key without a list counts for among a thousand that are asked about. */
+const unlistedRows = 50;
+
+/** How often to look for crates that were left, and how old those are. Copies take seconds. */
+const leftMs = 3_600_000;
+
+/** What a removal has come to. `unfinished`: it has not looked at all rows. */
+type Outcome = 'empty' | 'others' | 'unfinished';
+
+/** Asked between two pages. */
+type GoesOn = () => Later<boolean>;
+
+export class DeadElements {
+  readonly #replica: Replica;
+  readonly #store: Store;
+  readonly #system: System;
+  readonly #isAlone: () => boolean;
+  readonly #long: LongRemovals;
+  /** For the keys that are to be forgotten, which come by the thousand. */
+  readonly #gate = new WeightedGate(groupRows);
+  /** Keys in which a long removal has left elements. */
+  readonly #withOthers: Place[] = [];
+  /** Since the start. */
+  removed = 0;
+  #leftAtMs = 0;
+
+  constructor(replica: Replica, store: Store, system: System, isAlone: () => boolean) {
+    this.#isAlone = isAlone;
+    this.#replica = replica;
+    this.#store = store;
+    this.#system = system;
+    this.#long = new LongRemovals(replica.background, async (head, goesOn) => {
+      if ((await this.#removeWhile(head, goesOn)) === 'others') this.#withOthers.push(head);
+    });
+  }
+
+  /** Ends the long removals. */
+  stop(): Promise<void> {
+    return this.#long.stop();
+  }
+
+  /**
+   * Removes those that keys have come to cover since the last time. `found`: told of a key that has
+   * elements which its delete or its string had not seen; and of one that is there without any.
+   */
+  async removeAll(isStopped: () => boolean, found: (head: Place) => void): Promise<void> {
+    const { elements } = this.#replica;
+    const tell = async (head: Place): Promise<void> => {
+      if (elements.shows(head)) return;
+      await this.#loadBelow(head);
+      found(head);
+    };
+    await this.#inGroups(elements.takeEmptied(), isStopped, async (head) => {
+      if ((await this.#removeFirst(head)) === 'others') await tell(head);
+    });
+    if (isStopped()) return;
+    for (const head of this.#withOthers.splice(0)) await tell(head);
+    for (const head of elements.takeHollow()) found(head);
+    await this.#inGroups(elements.takeThinned(), isStopped, async (head) => {
+      // A node that is alone has kept no rows of elements that were removed.
+      if (!this.#isAlone()) await this.#removeFirst(head);
+    });
+    if (!isStopped()) await this.#removeLeft();
+  }
+
+  async #loadBelow(head: Place): Promise<void> {
+    const { rows, elements } = this.#replica;
+    const { done } = await rows.together([head], (find) => {
+      const row = find(head);
+      return { done: elements.collections.loadBelow(head, row && nonEmpty(row)) };
+    });
+    await done;
+  }
+
+  /** Small keys share a commit: clients end them faster than one for each could follow. */
+  async #inGroups(
+    heads: readonly Place[],
+    isStopped: () => boolean,
+    remove: (head: Place) => Promise<void>,
+  ): Promise<void> {
+    const { lists } = this.#replica.rows;
+    const group: Place[] = [];
+    let rows = 0;
+    for (const [at, head] of heads.entries()) {
+      group.push(head);
+      rows += 1 + (lists.countOf(head) ?? pageRows);
+      if (rows < groupRows && at < heads.length - 1) continue;
+      if (isStopped()) return;
+      await sideBySide(group.splice(0), groupRows, remove);
+      rows = 0;
+    }
+  }
+
+  /**
+   * Removes crates that were written ahead so long ago that they will never count. All owners do it
+   * at the full hour: else anti-entropy would bring back to one what another still has.
+   */
+  async #removeLeft(): Promise<void> {
+    const nowMs = this.#system.clock.wallMs();
+    const hourAtMs = nowMs - (nowMs % leftMs);
+    if (hourAtMs === this.#leftAtMs) return;
+    this.#leftAtMs = hourAtMs;
+    for (const head of this.#replica.elements.takeAhead()) await this.#removeLeftOf(head);
+  }
+
+  async #removeLeftOf(head: Place): Promise<void> {
+    const untilMs = this.#leftAtMs - leftMs;
+    const range = { ...crateRange(head.storageKey), keysOnly: true };
+    for await (const { rows } of pagesOf(this.#store, range, pageRows)) {
+      const places = rows.map(({ key }) => placeOfStorageKey(key));
+      const { done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
+        const row = find(head);
+        const fills = row === undefined ? nothingSeen : fillsOf(row);
+        const ahead = places.filter(({ storageKey }) => !isNamed(fills, storageKey));
+        const left = ahead.filter(({ storageKey }) => wallMsOf(fillOf(storageKey).stamp) < untilMs);
+        if (left.length < ahead.length) this.#replica.elements.noteAhead(head);
+        return left;
+      });
+      await done;
+    }
+  }
+
+  /** Removes the dead elements of a key. False: it has others, or so many that they go later. */
+  async removeOf(head: Place): Promise<boolean> {
+    const remove = async (): Promise<boolean> =>
+      !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
+    return this.#inTurn(head, remove);
+  }
+
+  #inTurn<T>(head: Place, work: () => Promise<T>): Promise<T> {
+    const { rows } = this.#replica;
+    const mayHoldAny = !head.isElement && rows.mayHoldElements(head);
+    const count = mayHoldAny ? (rows.lists.countOf(head) ?? unlistedRows) : 0;
+    return count === 0 ? work() : this.#gate.run(Math.min(count, pageRows), work);
+  }
+
+  /** Looks at as many rows as take a moment, and leaves the others to a long removal. */
+  async #removeFirst(head: Place): Promise<Outcome> {
+    let pages = 0;
+    const outcome = await this.#removeWhile(head, () => {
+      pages += 1;
+      return pages * pageRows < largeMin;
+    });
+    if (outcome === 'unfinished') this.#long.add(head);
+    return outcome;
+  }
+
+  async #removeWhile(head: Place, goesOn: GoesOn): Promise<Outcome> {
+    if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';
+    const listed = this.#replica.rows.lists.pagesOf(head, pageRows);
+    return listed === undefined
+      ? this.#removeStored(head, goesOn)
+      : this.#removeListed(head, listed, goesOn);
+  }
+
+  async #removeListed(
+    head: Place,
+    pages: Iterable<readonly Place[]>,
+    goesOn: GoesOn,
+  ): Promise<Outcome> {
+    let outcome: Outcome = 'empty';
+    for (const places of pages) {
+      if ((await this.#remove(head, places)) < places.length) outcome = 'others';
+      if (places.length === pageRows && !(await goesOn())) return 'unfinished';
+    }
+    return outcome;
+  }
+
+  async #removeStored(head: Place, goesOn: GoesOn): Promise<Outcome> {
+    let outcome: Outcome = 'empty';
+    for await (const { rows, isLast } of this.#pagesOf(head)) {
+      const places = this.#mayBeOver(head, rows).map(({ key }) => placeOfStorageKey(key));
+      const gone = places.length === 0 ? 0 : await this.#remove(head, places);
+      if (gone < rows.length) outcome = 'others';
+      if (!isLast && !(await goesOn())) return 'unfinished';
+    }
+    return outcome;
+  }
+
+  /** The element rows of a key. Once all are read, the key has a list, if there is room. */
+  async *#pagesOf(head: Place): AsyncGenerator<RowPage, void, void> {
+    const learnt = this.#replica.rows.lists.learn(head);
+    await this.#store.readable();
+    for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
+      learnt(page.rows, page.isLast);
+      yield page;
+    }
+  }
+
+  /** Without the rows that live as they were read: those need not be read once more. */
+  #mayBeOver(head: Place, page: readonly Put[]): readonly Put[] {
+    const row = this.#replica.rows.find(head);
+    if (row === undefined || row.length === 0) return page;
+    if (isDead(row, this.#system.clock.wallMs())) return page;
+    const flushStamp = this.#replica.flushed.of(head.db);
+    return page.filter(
+      ({ key, value }) => !this.#store.sound(key, value) || covers(row, value, flushStamp),
+    );
+  }
+
+  /**
+   * What the elements of a key have seen, dead or alive; without those in crates, which may be
+   * written ahead for its next life.
+   */
+  seenBelow(head: Place): Promise<VersionVector> {
+    return this.#inTurn(head, () => this.#readSeen(head));
+  }
+
+  async #readSeen(head: Place): Promise<VersionVector> {
+    let seen = nothingSeen;
+    const { rows } = this.#replica;
+    if (!rows.mayHoldElements(head)) return seen;
+    const atHand = rows.glanceElements(head);
+    if (atHand !== undefined) return seenIn(atHand);
+    for await (const page of this.#pagesOf(head)) {
+      const sound = page.rows.filter(({ key, value }) => this.#store.sound(key, value));
+      seen = join(seen, seenIn(sound));
+      if (page.rows.some(({ key }) => isCrate(key))) break;
+    }
+    return seen;
+  }
+
+  /** How many of the elements are gone. */
+  async #remove(head: Place, places: readonly Place[]): Promise<number> {
+    const nowMs = this.#system.clock.wallMs();
+    try {
+      const { gone, done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
+        for (const place of places) if (find(place) === undefined) this.#unlist(place);
+        const row = find(head);
+        const endsAll = this.#isAlone() && row !== undefined && isDead(row, nowMs);
+        const terms = { endsAll, flushStamp: this.#replica.flushed.of(head.db) };
+        return places.filter((place) => isOver(row, place, find(place), terms));
+      });
+      await done;
+      this.removed += gone;
+      return gone;
+    } catch (error) {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      return (await this.#dropCorrupt(head, places)) ? this.#remove(head, places) : 0;
+    }
+  }
+
+  /** The name of a row may have been learnt after the row had gone. */
+  #unlist(element: Place): void {
+    const { rows } = this.#replica;
+    if (rows.pendingOf(element) === undefined) rows.lists.remove(element);
+  }
+
+  /**
+   * Where no other node can mend them, those of a deleted key go as well. False: there are none.
+   */
+  async #dropCorrupt(head: Place, places: readonly Place[]): Promise<boolean> {
+    if (!this.#isAlone()) return false;
+    const { rows, upkeep } = this.#replica;
+    const isOver = await rows.change(head, 'overwrite', (row, _, corrupt) => {
+      const isGone = row === undefined || isDead(row, this.#system.clock.wallMs());
+      return { pending: undefined, result: isGone && corrupt === undefined };
+    });
+    if (!isOver) return false;
+    const dropped = await Promise.all(places.map((place) => upkeep.dropCorrupt(place)));
+    return dropped.includes(true);
+  }
+}
+
+function seenIn(rows: readonly Put[]): VersionVector {
+  const elements = rows.filter(({ key }) => !isCrate(key));
+  return elements.reduce((seen, { value }) => join(seen, versionVectorIn(value)), nothingSeen);
+}
+
+/**
+ * Whether the row of the key knows all that there is to know of the element. `endsAll`: the key is
+ * dead, and no other node has any of its elements.
+ */
+function isOver(
+  head: Buffer | undefined,
+  { storageKey }: Place,
+  element: Buffer | undefined,
+  { endsAll, flushStamp }: { readonly endsAll: boolean; readonly flushStamp: Stamp },
+): boolean {
+  if (element === undefined || head === undefined) return element === undefined;
+  const isAhead = isCrate(storageKey) && !isNamed(fillsOf(head), storageKey);
+  if (!isAhead && endsAll && collectionIn(head) !== 0) return true;
+  return covers(head, element, flushStamp);
+}

@@ -1,0 +1,305 @@
+/**
+ * Several keys at once, for units of work: hands them out in one turn, as soon as their rows and
+ * elements are in memory, and stores all that was changed, or nothing.
+ */
+import { assert } from '../../base/assert.ts';
+import { borrowedBytesMax, emptyBytes, mapKey } from '../../base/bytes.ts';
+import { after, allOf, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { flatOf, foundOf } from '../../base/lists.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { Record, Stamp } from '../../model/causal/record.ts';
+import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
+import { elementKinds, parseElement } from '../engine/element-keys.ts';
+import { CurrentRow } from '../records/current.ts';
+import type { FlushStamps } from '../records/flush-stamps.ts';
+import { mergeInto } from '../records/incoming.ts';
+import { headPlaceOf, type Place } from '../records/place.ts';
+import { readRecord } from '../records/stored-record.ts';
+import { Collection } from './collections/collection.ts';
+import type { ElementWatch } from './collections/element-watch.ts';
+import { Draft, type OpenDraft, standIn } from './draft.ts';
+import type { ForgottenActors } from './forgotten-actors.ts';
+import {
+  hasSpaceFor,
+  requireSpace,
+  requireSpaceForResult,
+  type Space,
+  valueBytes,
+} from './growth.ts';
+import type { LoadOptions } from './look-up.ts';
+import type { PeerStamps } from './peer-stamps.ts';
+import type { RowChanges } from './row-changes.ts';
+import { RowBatch, type RowSink } from './rows/row-batch.ts';
+import { type FindRow, nonEmpty, type Rows } from './rows/rows.ts';
+
+export interface DraftsPorts {
+  readonly system: System;
+  readonly space: Space;
+  readonly peerStamps: PeerStamps;
+  readonly forgotten: ForgottenActors;
+  flushed(): FlushStamps;
+  /** See `Flushes.committed`. */
+  flushesCommitted(): Later<void>;
+}
+
+/** Collections that are read at a time: thousands would stop this node for seconds. */
+const loadsMax = 100;
+
+export class Drafts {
+  readonly #rows: Rows;
+  readonly #changes: RowChanges;
+  readonly #elements: ElementWatch;
+  readonly #ports: DraftsPorts;
+
+  constructor(rows: Rows, changes: RowChanges, elements: ElementWatch, ports: DraftsPorts) {
+    this.#rows = rows;
+    this.#changes = changes;
+    this.#elements = elements;
+    this.#ports = ports;
+  }
+
+  /**
+   * Runs `body` in one turn, once the rows of these keys, and their elements, are in memory. `open`
+   * hands out any key of which that is true. `options`: see look-up.ts.
+   */
+  together<T>(
+    places: readonly Place[],
+    nowMs: number,
+    body: (open: OpenDraft) => T,
+    options: LoadOptions = {},
+  ): Later<T> {
+    const { collections } = this.#elements;
+    const { doesWithout, usesSummaries = false, isRerun = false } = options;
+    const lacks = (place: Place, found: Buffer | undefined): boolean =>
+      found !== undefined &&
+      this.#lacksElements(place, found) &&
+      !(usesSummaries && collections.findSummarized(place)) &&
+      doesWithout?.(this.of(place, found, nowMs)) !== true;
+    const run = (find: FindRow): Later<T> => {
+      const missing = places.filter((place) => lacks(place, find(place)));
+      if (missing.length === 0) {
+        if (doesWithout !== undefined) this.#loadBehind(places, find);
+        return body((place, flushedBy) => {
+          const found = find(place);
+          return found && !lacks(place, found)
+            ? this.of(place, found, nowMs, flushedBy, usesSummaries)
+            : undefined;
+        });
+      }
+      const letGo = collections.need(places);
+      return this.#loadAll(missing, find, usesSummaries && missing.length > 1)
+        .then(() =>
+          places.every((place) => find(place) !== undefined)
+            ? run(find)
+            : this.together(places, nowMs, body, options),
+        )
+        .finally(letGo);
+    };
+    // Keys whose elements have to be loaded are held meanwhile, so that nothing overtakes.
+    const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
+    // A unit asks for elements when it has run without them.
+    const goesOn = isRerun || places.some(({ isElement }) => isElement);
+    return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
+  }
+
+  #loadBehind(places: readonly Place[], find: FindRow): void {
+    for (const place of places.slice(0, loadsMax)) {
+      const found = find(place);
+      if (found === undefined || !this.#lacksElements(place, found)) continue;
+      this.#elements.collections.loadBehind(place, nonEmpty(found));
+    }
+  }
+
+  /** `mayShrink`: collections that do not fit into the cache are reduced to their summaries. */
+  async #loadAll(heads: readonly Place[], find: FindRow, mayShrink: boolean): Promise<void> {
+    const { collections } = this.#elements;
+    const load = (head: Place): Later<void> => {
+      const found = find(head);
+      const loaded = found && collections.load(head, nonEmpty(found));
+      return mayShrink ? after(loaded, () => collections.shrinkPinned(head)) : loaded;
+    };
+    for (let at = 0; at < heads.length; at += loadsMax) {
+      await Promise.all(heads.slice(at, at + loadsMax).map(load));
+    }
+  }
+
+  /** Whether readers of this replica alone would see the element, wherever it lies. */
+  shows(element: Place): Later<boolean> {
+    const head = headPlaceOf(element);
+    const { kind, name } = parseElement(element.storageKey);
+    return this.together([head], this.#ports.system.clock.wallMs(), (open) => {
+      const elements = open(head)?.collection.of(elementKinds[kind]);
+      return elements?.has(mapKey(name)) === true;
+    });
+  }
+
+  /** Has a key attended to once more, if it does not agree with its elements here. */
+  lookAgain(head: Place): void {
+    this.#elements.noteEmptied(head);
+    const nowMs = this.#ports.system.clock.wallMs();
+    outcomeOf(() => this.together([head], nowMs, (open) => open(head)), nothing, nothing);
+  }
+
+  /** As `together` does for its keys, if all that this one needs is in memory. */
+  open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
+    const found = place.isNew ? emptyBytes : this.#rows.find(place);
+    const isLong = found !== undefined && found.length > borrowedBytesMax;
+    if (isLong && this.#rows.isBusy(place)) return undefined;
+    if (found === undefined || this.#lacksElements(place, found)) return undefined;
+    return this.of(place, found, nowMs, flushedBy);
+  }
+
+  /**
+   * For a run that will not be stored, and only learns which keys it needs: a script that gets no
+   * value where it expects one ends with an error, and would learn of one key in each run.
+   */
+  guess(place: Place, nowMs: number): Draft {
+    const found = place.isElement ? undefined : this.#rows.peek(place);
+    const row = found && nonEmpty(found);
+    const record = row && withoutFlushed(readRecord(row), this.#ports.flushed().of(place.db));
+    const hasElements = record !== undefined && holdsCollection(record);
+    const draft = standIn(place, nowMs, hasElements ? undefined : record);
+    draft.mayLookUp = hasElements;
+    return draft;
+  }
+
+  /** `found`: the newest row of the key; empty: there is none. */
+  of(place: Place, found: Buffer, nowMs: number, flushedBy = 0, usesSummary = false): Draft {
+    const row = nonEmpty(found);
+    const flushed = this.#ports.flushed().of(place.db);
+    const issuers = this.#changes.issuersOf(place);
+    if (flushedBy <= flushed) {
+      const current = new CurrentRow(row, flushed, nowMs, issuers);
+      const { collections } = this.#elements;
+      let atFirst = place.isElement ? undefined : collections.glance(place);
+      if (usesSummary && !place.isElement) atFirst ??= collections.findSummarized(place);
+      const draft = new Draft(place, row, current, collections, atFirst);
+      // Its last element may have gone at a time when it was not in memory.
+      const kind = atFirst?.size === 0 && row !== undefined ? draft.collectionShown : 0;
+      if (kind !== 0 && kind !== elementKinds.stream) this.#elements.noteHollow(place);
+      return draft;
+    }
+    // Elements that the unit has flushed itself are gone for it.
+    const none = { find: () => new Collection(flushedBy) };
+    return new Draft(place, row, new CurrentRow(row, flushedBy, nowMs, issuers), none);
+  }
+
+  #lacksElements(place: Place, found: Buffer): boolean {
+    return !place.isElement && this.#elements.collections.isMissing(place, nonEmpty(found));
+  }
+
+  /** Throws `full` if these changes add much data, and the disk has no space for it. */
+  requireSpaceFor(changed: readonly Draft[]): void {
+    let bytes = 0;
+    for (const { record, row } of changed) bytes += valueBytes(record) - (row?.length ?? 0);
+    requireSpaceForResult(this.#ports.space, bytes);
+  }
+
+  /**
+   * Stores what a unit of work has made of these keys, in the turn in which it has decided: all of
+   * it, or nothing. What it was based on is committed no later.
+   */
+  commit(changed: readonly Draft[], isAlone: () => boolean = () => false): Later<void> {
+    const stored = this.#writeAll(changed, isAlone);
+    // No commit is over at once, so it was refused. What is being read has followed it.
+    if (stored instanceof Deferred && !stored.pending) {
+      for (const { place } of changed) this.#elements.collections.spoilReading(place);
+    }
+    return stored;
+  }
+
+  #writeAll(changed: readonly Draft[], isAlone: () => boolean): Later<void> {
+    const [first] = changed;
+    if (first === undefined) return undefined;
+    if (changed.length === 1) return this.#write(this.#rows, first, isAlone)?.answer(undefined);
+    const batch = new RowBatch();
+    for (const draft of changed) {
+      this.#rows.goesOn();
+      this.#write(batch, draft, isAlone);
+    }
+    return this.#rows.writeAll(batch);
+  }
+
+  #write<T>(sink: RowSink<T>, draft: Draft, isAlone: () => boolean): T | undefined {
+    const { place, row, stored, record } = draft;
+    // No other node can bring an element back, so nothing has to remember that it was removed.
+    const isGone = place.isElement && record.siblings.length === 0 && isAlone();
+    if (!isGone) return this.#changes.replace(sink, place, row, stored, record);
+    return row === undefined ? undefined : this.#changes.write(sink, place, row, undefined);
+  }
+
+  /**
+   * Merges records of several keys that a peer has changed together: all are stored in one batch.
+   * `decided` is called in the turn in which they are in force here. `from`: the member. With
+   * `ifFits`, fails with `full` if they add data for which the disk has no space.
+   */
+  absorb(
+    incoming: readonly { readonly place: Place; readonly record: Record }[],
+    decided: () => void,
+    from: string,
+    ifFits = false,
+  ): Later<void> {
+    const { flushed, forgotten, peerStamps, space, system } = this.#ports;
+    const bytes = ifFits ? incoming.reduce((sum, { record }) => sum + valueBytes(record), 0) : 0;
+    const checksSpace = !hasSpaceFor(space, bytes);
+    for (const { record } of incoming) peerStamps.observe(record.vv);
+    const nowMs = system.clock.wallMs();
+    const places = incoming.map(({ place }) => place);
+    const stored = this.#rows.together(places, (find) => {
+      let growthBytes = 0;
+      const read = incoming.map(({ place, record }) => {
+        this.#rows.goesOn();
+        const found = find(place);
+        assert(found !== undefined, 'the rows of these keys are in memory');
+        const draft = this.of(place, found, nowMs);
+        const shown = withoutFlushed(record, flushed().of(place.db));
+        const merged = mergeInto(draft, forgotten.takeOut(place, shown));
+        if (checksSpace && merged !== undefined) {
+          growthBytes += valueBytes(merged) - valueBytes(draft.record);
+        }
+        if (merged !== undefined) draft.change(merged);
+        return draft;
+      });
+      requireSpace(space, growthBytes);
+      const changed = read.filter(({ isChanged }) => isChanged);
+      const store = (): Later<void> => this.commit(changed);
+      const done =
+        changed.length > 0 ? this.#elements.absorbing(from, store) : this.#unchanged(read);
+      decided();
+      return { done };
+    });
+    return after(stored, ({ done }) => done);
+  }
+
+  /** Settles once that is committed which has made incoming records needless: rows, or a flush. */
+  #unchanged(read: readonly Draft[]): Later<void> {
+    const [rows, flushes] = [this.committed(read), this.#ports.flushesCommitted()];
+    return flushes === undefined ? rows : Promise.all([rows, flushes]).then(nothing);
+  }
+
+  /** Settles once what was written to the elements of a key before is committed. */
+  elementsCommitted(head: Place): Later<void> {
+    if (this.#rows.isCommitted) return undefined;
+    const listed = this.#rows.lists.placesOf(head);
+    return this.settled(listed ?? this.#rows.pendingElementsOf(head).map(({ place }) => place));
+  }
+
+  /** Settles once the newest rows of these keys are committed, or never will be. */
+  settled(places: readonly Place[]): Later<void> {
+    const open = foundOf(places, (place) => this.#rows.pendingOf(place));
+    if (open.length === 0) return undefined;
+    return Promise.allSettled(open.map((pending) => pending.answer(undefined))).then(nothing);
+  }
+
+  /** Settles once the rows that were read are committed; fails if one of them never is. */
+  committed(read: readonly Draft[]): Later<void> {
+    if (this.#rows.isCommitted) return undefined;
+    const places = flatOf(read, ({ place, latestElement: element }) =>
+      element === undefined ? [place] : [place, element],
+    );
+    const open = foundOf(places, (place) => this.#rows.pendingOf(place));
+    if (open.length === 0) return undefined;
+    // In the turn of that commit, so that what the reader tells comes before later writes.
+    return allOf(open, (pending) => pending.answer(undefined));
+  }
+}

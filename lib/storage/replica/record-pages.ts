@@ -1,0 +1,98 @@
+/**
+ * Reads the records of some slots page by page, in the order of their keys and over all databases,
+ * to copy them to other owners. Only committed records are included, so a caller that must not miss
+ * running writes waits for them first. Nothing is remembered between two pages; records that change
+ * meanwhile reach the other owners as usual.
+ *
+ * Corrupt rows are listed separately; another owner has the record.
+ */
+import type { Record } from '../../model/causal/record.ts';
+import { withoutFlushed } from '../../model/causal/visible.ts';
+import { justAbove, slotRange } from '../engine/keys.ts';
+import type { Range } from '../engine/storage.ts';
+import type { Store } from '../engine/store.ts';
+import { type Place, placeOfStorageKey } from '../records/place.ts';
+import { readRecord } from '../records/stored-record.ts';
+import type { Replica } from './replica.ts';
+
+export interface Slots {
+  readonly from: number;
+  /** Exclusive. */
+  readonly to: number;
+}
+
+export interface PageLimits {
+  /** The most bytes of stored rows; a longer row is a page of its own. */
+  readonly bytes: number;
+  readonly rows: number;
+}
+
+export interface PagedRecord {
+  readonly place: Place;
+  /** The record without flushed siblings; empty if a flush has hidden all of it. */
+  readonly record: Record;
+  /** The stored bytes, which `Upkeep.dropIfUnchanged` compares. */
+  readonly row: Buffer;
+}
+
+export interface RecordPage {
+  readonly records: readonly PagedRecord[];
+  /** The places of corrupt rows. */
+  readonly corrupt: readonly Place[];
+  /** The storage key after which to continue; undefined at the end. */
+  readonly next: Buffer | undefined;
+}
+
+/** How many rows are read at once. */
+const chunkRows = 64;
+
+export class RecordPages {
+  readonly #replica: Replica;
+  readonly #store: Store;
+
+  constructor(replica: Replica, store: Store) {
+    this.#replica = replica;
+    this.#store = store;
+  }
+
+  /** The records after the storage key `from`, or the first ones; the bytes are the caller's. */
+  async page(from: Buffer | undefined, slots: Slots, limits: PageLimits): Promise<RecordPage> {
+    const cursor = this.#store.cursor(rangeBehind(from, slots));
+    const records: PagedRecord[] = [];
+    const corrupt: Place[] = [];
+    let bytes = 0;
+    let rows = 0;
+    let last: Buffer | undefined;
+    try {
+      while (rows < limits.rows) {
+        const chunk = await cursor.next(Math.min(chunkRows, limits.rows - rows));
+        if (chunk.length === 0) return { records, corrupt, next: undefined };
+        rows += chunk.length;
+        for (const { key, value } of chunk) {
+          if (last !== undefined && bytes + value.length > limits.bytes) {
+            return { records, corrupt, next: last };
+          }
+          last = key;
+          bytes += value.length;
+          if (this.#store.sound(key, value)) records.push(this.#recordOf(key, value));
+          else corrupt.push(placeOfStorageKey(key));
+        }
+      }
+      return { records, corrupt, next: last };
+    } finally {
+      await cursor.close();
+    }
+  }
+
+  #recordOf(key: Buffer, row: Buffer): PagedRecord {
+    const place = placeOfStorageKey(key);
+    const record = readRecord(row);
+    return { place, record: withoutFlushed(record, this.#replica.flushed.of(place.db)), row };
+  }
+}
+
+function rangeBehind(from: Buffer | undefined, { from: first, to }: Slots): Range {
+  const range = slotRange(first, to);
+  if (from === undefined || from.compare(range.from) < 0) return range;
+  return { ...range, from: justAbove(from) };
+}

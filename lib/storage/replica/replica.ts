@@ -1,0 +1,478 @@
+/**
+ * The records of one node. Every change of a key goes through `mutate`: one synchronous step reads
+ * the record, decides, draws the dot and hands the new row to the storage, so that actor, epoch,
+ * stamp and record always belong together (rule: actor lifetime). What is not yet committed lies in
+ * the overlay: the next change of the key builds on it; a reader waits until it is committed, so
+ * that no client sees what a crash could take back. When a commit fails the overlay is dropped and
+ * the epoch renewed in the same turn.
+ */
+import { own } from '../../base/bytes.ts';
+import { after, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import { inTurns } from '../../base/runtime/in-turns.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import {
+  plainSibling,
+  putCoveringAll,
+  type Record,
+  type Stamp,
+} from '../../model/causal/record.ts';
+import type { StampClock } from '../../model/causal/stamp-clock.ts';
+import { expiryIn, newestSeen, successorStamp } from '../../model/causal/successor.ts';
+import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
+import type { Visible } from '../../model/strings/update.ts';
+import type { Store } from '../engine/store.ts';
+import { ActorRule } from '../records/actor-rule.ts';
+import { notedOver } from '../records/agenda.ts';
+import { type Current, type CurrentRow, HeldRow, type Issuers } from '../records/current.ts';
+import type { FlushStamps } from '../records/flush-stamps.ts';
+import { collectionIn } from '../records/head-row.ts';
+import { answerTo, borrowing, mergeInto } from '../records/incoming.ts';
+import type { Place } from '../records/place.ts';
+import { liveUntil, type Noted } from '../records/standing.ts';
+import {
+  epochOf,
+  placeOfWriter,
+  readStanding,
+  recordStart,
+  sealEncoded,
+  sealStored,
+  sealSuccessor,
+} from '../records/stored-record.ts';
+import { ElementWatch } from './collections/element-watch.ts';
+import type { FoundKeys } from './collections/found-keys.ts';
+import { ReadAhead } from './collections/read-ahead.ts';
+import { CrowdedRecords } from './crowded-records.ts';
+import { Drafts } from './drafts.ts';
+import { Flushes } from './flushes.ts';
+import { ForgottenActors } from './forgotten-actors.ts';
+import {
+  hasSpaceFor,
+  requireSpace,
+  requireSpaceForResult,
+  type Space,
+  valueBytes,
+} from './growth.ts';
+import type { PastLives } from './past-lives.ts';
+import { PeerStamps } from './peer-stamps.ts';
+import { PlainReader } from './plain-reader.ts';
+import { RowChanges } from './row-changes.ts';
+import type { Pending } from './rows/overlay.ts';
+import type { RecordFollower } from './rows/record-follower.ts';
+import { listsShare, nonEmpty, Rows, type RowsOptions, type Step } from './rows/rows.ts';
+import { Upkeep } from './upkeep.ts';
+
+export interface ReplicaOptions extends RowsOptions {
+  readonly databases: number;
+  readonly foundKeys: FoundKeys;
+  readonly background: Pick<AdmissionController, 'giveWayTo' | 'slice'>;
+}
+
+export interface Decision<T> {
+  /** The new record; undefined changes nothing. */
+  readonly record?: Record;
+  readonly result: T;
+}
+
+/** The state of a key, from `rows.change`. */
+interface Found {
+  readonly row: Buffer | undefined;
+  readonly pending: Pending | undefined;
+  readonly corrupt: Buffer | undefined;
+}
+
+export class Replica {
+  readonly #system: System;
+  readonly #space: Space;
+  readonly #flushes: Flushes;
+  readonly #follower: RecordFollower | undefined;
+  readonly background: ReplicaOptions['background'];
+  readonly actors: ActorRule;
+  /** Shared with the hints for other nodes, which are stored in the same way. */
+  readonly rows: Rows;
+  readonly issuers: Issuers;
+  readonly peerStamps: PeerStamps;
+  readonly crowded: CrowdedRecords;
+  readonly forgotten: ForgottenActors;
+  readonly plainReader: PlainReader;
+  readonly elements: ElementWatch;
+  readonly readAhead: ReadAhead;
+  /** What happens to records without a client's decision. */
+  readonly upkeep: Upkeep;
+  /** Several keys at once. */
+  readonly drafts: Drafts;
+  readonly #changes: RowChanges;
+
+  constructor(store: Store, system: System, clock: StampClock, options: ReplicaOptions) {
+    const { databases, follower, slotCounts } = options;
+    this.#system = system;
+    this.#space = store.space;
+    this.background = options.background;
+    this.actors = new ActorRule(system.random);
+    this.crowded = new CrowdedRecords(system.clock);
+    this.forgotten = new ForgottenActors(system.clock);
+    this.#follower = follower;
+    this.rows = new Rows(store, options);
+    this.issuers = { actors: this.actors, clock };
+    this.peerStamps = new PeerStamps(system, clock);
+    const newest = (): Stamp => this.peerStamps.newest;
+    this.#flushes = new Flushes(store, system, clock, {
+      onFlush: () => this.elements.onFlush(),
+      databases,
+      newest,
+      follower,
+      slotCounts,
+    });
+    this.plainReader = new PlainReader(system.clock, (db) => this.flushed.of(db));
+    const flushed = (): FlushStamps => this.flushed;
+    this.elements = new ElementWatch(store, system.random, {
+      bytesMax: options.cacheBytes * (1 / 2 - listsShare),
+      flushed,
+      pendingElementsOf: (head) => this.rows.pendingElementsOf(head),
+      mayHoldElements: (head) => this.rows.mayHoldElements(head),
+      damaged: () => this.actors.renew(),
+      inTurns: (steps) => inTurns(steps, system),
+      readsLarge: (reading) => options.background.giveWayTo(reading),
+      glance: (head) => this.rows.glance(head),
+    });
+    const { collections } = this.elements;
+    this.rows.onElementCommitted = (element) => collections.elementCommitted(element);
+    this.readAhead = new ReadAhead(this.rows, collections);
+    options.foundKeys.onLarge = (head) => this.readAhead.want(head);
+    options.foundKeys.onCrate = (head) => this.elements.noteAhead(head);
+    options.foundKeys.onLeft = (head) => this.elements.noteEmptied(head);
+    const { actors, crowded } = this;
+    const ports = { system, clock, actors, crowded, follower, flushed };
+    this.#changes = new RowChanges(ports, this.elements);
+    this.upkeep = new Upkeep(this.rows, this.#changes, {
+      system,
+      forgotten: this.forgotten,
+      flushed,
+    });
+    const { peerStamps } = this;
+    const flushesCommitted = (): Later<void> => this.#flushes.committed();
+    const draftsPorts = {
+      space: store.space,
+      system,
+      peerStamps,
+      forgotten: this.forgotten,
+      flushed,
+      flushesCommitted,
+    };
+    this.drafts = new Drafts(this.rows, this.#changes, this.elements, draftsPorts);
+  }
+
+  /** The flushes in force. */
+  get flushed(): FlushStamps {
+    return this.#flushes.inForce;
+  }
+
+  get cacheBytes(): number {
+    return this.rows.cacheBytes;
+  }
+
+  /** The value that a plain GET shows, once it is committed. */
+  readVisible(place: Place): Later<Visible | undefined> {
+    return this.rows.read(place, (row) => {
+      return row && this.plainReader.visibleIn(place.db, row);
+    });
+  }
+
+  /** The record without flushed siblings, once it is committed; its bytes are the caller's. */
+  readRecord(place: Place): Later<Record> {
+    return this.look(place, (held) => held.copy());
+  }
+
+  /** Passes the committed row to `look`, for one turn. */
+  look<T>(place: Place, look: (held: HeldRow) => T): Later<T> {
+    return this.rows.read(place, (row) => look(new HeldRow(row, this.flushed.of(place.db))));
+  }
+
+  /** Reads the records with these `hash32` ahead. */
+  prefetch(hashes: Uint32Array): void {
+    this.rows.prefetch(hashes);
+  }
+
+  /** The same by their places. */
+  prefetchOf(about: readonly { readonly place: Place }[]): void {
+    const hashes = new Uint32Array(about.length);
+    for (let at = 0; at < about.length; at += 1) hashes[at] = about[at]?.place.memoryHash ?? 0;
+    this.rows.prefetch(hashes);
+  }
+
+  /**
+   * The newest committed row if it is in memory, as a view for this turn; empty if there is none,
+   * undefined if `look` must be asked. Does not wait for a row that is being written.
+   */
+  glance(place: Place): Buffer | undefined {
+    return this.rows.glance(place);
+  }
+
+  /** As `glance`, for a client's key without a place, and only from the cache. */
+  cached(hash32: number, db: number, key: Buffer): Buffer | undefined {
+    return this.rows.cached(hash32, db, key);
+  }
+
+  /** Decodes a committed row, which may be empty. */
+  held(place: Place, row: Buffer): HeldRow {
+    return new HeldRow(row.length === 0 ? undefined : row, this.flushed.of(place.db));
+  }
+
+  /**
+   * Changes one key. `decide` runs once, now or later, and its outcome is stored in the same turn.
+   * The result comes when the row it is based on, and the new one, are committed. With `overwrite`
+   * a corrupt record counts as none, so that it can be replaced.
+   */
+  mutate<T>(
+    place: Place,
+    decide: (current: Current) => Decision<T>,
+    access: 'change' | 'overwrite' = 'change',
+  ): Later<T> {
+    const change = (
+      row: Buffer | undefined,
+      pending: Pending | undefined,
+      current = this.#changes.current(place, row),
+    ): Step<T> => {
+      const { record, result } = decide(current);
+      if (record === undefined) return { pending, result };
+      return { pending: this.#replace(place, row, current, record), result };
+    };
+    return this.rows.change(place, access, (row, pending, corrupt) => {
+      if (corrupt !== undefined)
+        return this.#overCorrupt(place, (all) => change(row, pending, all));
+      if (row === undefined || collectionIn(row) === 0) return change(row, pending);
+      if (this.elements.collections.findSummarized(place)) return change(row, pending);
+      // The key is held meanwhile, so this stays its row.
+      const kept = own(row);
+      return after(this.#withCollection(place, kept), () => change(kept, pending));
+    });
+  }
+
+  /** Returns the decision, or throws `full` if it adds much data and the disk has no space. */
+  ifFits<T extends Decision<unknown>>(current: Current, decision: T): T {
+    const bytes = decision.record === undefined ? 0 : valueBytes(decision.record);
+    if (hasSpaceFor(this.#space, bytes)) return decision;
+    requireSpaceForResult(this.#space, bytes - valueBytes(current.record));
+    return decision;
+  }
+
+  /** The key may have had elements, which would show again unless the write has seen them. */
+  #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): Later<Step<T>> {
+    const { collections } = this.elements;
+    return after(this.#withCollection(place, undefined), () => {
+      const current = this.#changes.current(place, undefined);
+      current.elements = collections.find(place, undefined)?.seen ?? current.elements;
+      collections.forgetKey(place);
+      this.elements.noteEmptied(place);
+      return change(current);
+    });
+  }
+
+  #replace(place: Place, row: Buffer | undefined, current: CurrentRow, record: Record): Pending {
+    const { collections } = this.elements;
+    const isEnded = row !== undefined && collectionIn(row) !== 0 && !holdsCollection(record);
+    const holes = isEnded ? collections.holesOf(place) : [];
+    const pending = this.#changes.replace(this.rows, place, row, current, record);
+    if (pending.hasFailed) collections.forgetKey(place);
+    // Corrupt rows go with their collection, so that the same elements can be written again.
+    for (const hole of holes) outcomeOf(() => this.upkeep.dropCorrupt(hole), nothing, nothing);
+    return pending;
+  }
+
+  #withCollection(place: Place, row: Buffer | undefined): Later<void> {
+    if (!this.elements.collections.isMissing(place, row)) return undefined;
+    return after(this.elements.collections.load(place, row), () =>
+      this.#withCollection(place, row),
+    );
+  }
+
+  /**
+   * The fast path of an unconditional SET: the value replaces everything held, usually without
+   * decoding it. `value` is borrowed. undefined if the held row is not in memory or the value has
+   * expired; then use `mutate`.
+   */
+  overwrite(place: Place, value: Visible): Pending | undefined {
+    const found = this.#isPast(value.expireAtMs) ? undefined : this.rows.atHand(place);
+    if (found === undefined) return undefined;
+    const held = nonEmpty(found);
+    if (held !== undefined && collectionIn(held) !== 0) return undefined;
+    const noted = notedOver(held && readStanding(held), liveUntil(value.expireAtMs));
+    const row =
+      this.#successorOf(place, held, value, noted) ?? this.#rowOver(place, held, value, noted);
+    return this.#changes.store(this.rows, place, held, row, noted);
+  }
+
+  /** undefined if this is not the usual case. */
+  #successorOf(
+    place: Place,
+    held: Buffer | undefined,
+    { bytes, expireAtMs }: Visible,
+    noted: Noted,
+  ): Buffer | undefined {
+    const { actors } = this;
+    const { clock } = this.issuers;
+    const writer = held === undefined ? -1 : placeOfWriter(held, clock.last);
+    if (held === undefined || writer < 0 || epochOf(held) !== actors.epoch) return undefined;
+    const stamp = clock.tick(this.#system.clock.wallMs());
+    const write = { place: writer, stamp, expireAtMs, bytes };
+    return sealSuccessor(place.storageKey, held, write, noted, this.#system.hashes.crc32);
+  }
+
+  #rowOver(
+    place: Place,
+    held: Buffer | undefined,
+    { bytes, expireAtMs }: Visible,
+    noted: Noted,
+  ): Buffer {
+    const current = this.#changes.current(place, held);
+    const dot = current.issue(current.vv);
+    const record = putCoveringAll(current, plainSibling(dot, bytes, expireAtMs));
+    this.crowded.note(place, record.vv);
+    const { standing, agendaAtMs } = noted;
+    const stored = { standing, agendaAtMs, mine: current.mine, record };
+    return sealStored(place.storageKey, stored, this.#system.hashes.crc32);
+  }
+
+  /**
+   * Merges a record from a peer into the one held here. With `overwrite` a corrupt record counts
+   * as none. Returns the merged record, without flushed siblings, once it is committed.
+   * `incoming` is borrowed for the call. The values of the result are those of `incoming` if it has
+   * no others; otherwise all are copies that belong to the caller.
+   */
+  absorb(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite' = 'overwrite',
+  ): Later<Record> {
+    return this.#absorb(place, incoming, access, false);
+  }
+
+  /**
+   * Like `absorb`, for a copy that no operation on this node depends on. Fails with `full` if it
+   * adds data for which the disk has no space.
+   */
+  absorbIfFits(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite' = 'overwrite',
+  ): Later<Record> {
+    return this.#absorb(place, incoming, access, !hasSpaceFor(this.#space, valueBytes(incoming)));
+  }
+
+  #absorb(
+    place: Place,
+    incoming: Record,
+    access: 'change' | 'overwrite',
+    checksSpace: boolean,
+  ): Later<Record> {
+    this.peerStamps.observe(incoming.vv);
+    return borrowing(incoming, (take) =>
+      this.rows.change(place, access, (row, pending, corrupt) => {
+        const step = this.#merge(place, { row, pending, corrupt }, take(), checksSpace);
+        return after(this.#flushes.committed(), () => step);
+      }),
+    );
+  }
+
+  /**
+   * The fast path of a replicated write: a record with one value that supersedes everything held is
+   * stored as it came. `record` is in its stored form and borrowed. undefined if it is another kind
+   * of record or the held row is not in memory; then use `absorb`.
+   */
+  applySuccessor(place: Place, record: Buffer): Pending | undefined {
+    if (!hasSpaceFor(this.#space, record.length)) return undefined;
+    const found = this.forgotten.has(place) ? undefined : this.rows.atHand(place);
+    if (found === undefined) return undefined;
+    const held = nonEmpty(found);
+    const stamp = successorStamp(record, held, held === undefined ? 0 : recordStart(held));
+    if (stamp <= this.flushed.of(place.db)) return undefined;
+    const expireAtMs = expiryIn(record);
+    if (this.#isPast(expireAtMs)) return undefined;
+    if (!this.peerStamps.observeNewest(newestSeen(record))) return undefined;
+    const noted = notedOver(held && readStanding(held), liveUntil(expireAtMs));
+    const row = sealEncoded(place.storageKey, record, noted, held, this.#system.hashes.crc32);
+    return this.#changes.store(this.rows, place, held, row, noted);
+  }
+
+  #merge(
+    place: Place,
+    { row, pending, corrupt }: Found,
+    incoming: Record,
+    checksSpace: boolean,
+  ): Step<Record> {
+    // Another owner has not removed its row yet; here it would only be removed once more.
+    const isNew = row === undefined && corrupt === undefined;
+    if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
+    const current = this.#changes.current(place, row);
+    const shown = withoutFlushed(incoming, this.flushed.of(place.db));
+    const brought = this.forgotten.takeOut(place, shown);
+    const merged = mergeInto(current, brought);
+    const result = answerTo(brought, merged ?? current.record);
+    if (merged !== undefined) {
+      if (checksSpace) requireSpace(this.#space, valueBytes(merged) - valueBytes(current.record));
+      const store = (): Pending => this.#replace(place, row, current, merged);
+      return { pending: this.elements.absorbing(undefined, store), result };
+    }
+    if (corrupt === undefined) return { pending, result };
+    return { pending: this.#changes.write(this.rows, place, undefined, undefined), result };
+  }
+
+  /** Hides everything written to these databases so far; settles when that is committed. */
+  flush(dbs: readonly number[], stamp?: Stamp): Later<void> {
+    return this.#flushes.flush(dbs, stamp);
+  }
+
+  /**
+   * Takes over a flush that a peer knows. It takes effect at once; settles when it is committed.
+   */
+  raiseFlush(db: number, stamp: Stamp): Later<void> {
+    return this.#flushes.hear(db, stamp);
+  }
+
+  /** As `raiseFlush`, without waiting: later writes share its commit or come after it. */
+  hearFlush(db: number, stamp: Stamp): void {
+    if (stamp <= this.flushed.of(db)) return;
+    outcomeOf(() => this.raiseFlush(db, stamp), nothing, nothing);
+  }
+
+  /** At open: the flush stamps found in the storage. */
+  restoreFlushed(stamps: FlushStamps): void {
+    this.#flushes.restore(stamps);
+  }
+
+  /**
+   * A commit failed: drops all pending changes and renews the epoch, because their dots must not be
+   * used again.
+   */
+  takeBack(): void {
+    this.rows.takeBack();
+    this.elements.collections.forget();
+    this.#flushes.takeBack();
+    this.#follower?.doubt();
+    this.actors.renew();
+  }
+
+  /**
+   * The storage was reopened: failed changes, and flushes, may be there after all, so everything is
+   * read again.
+   */
+  reopened(): void {
+    this.rows.forget();
+    this.elements.collections.forget();
+    this.#flushes.reread();
+  }
+
+  /** The stamps of what is not stored any more. */
+  get pastLives(): PastLives {
+    return this.#changes.pastLives;
+  }
+
+  /** Calls back once no step waits for the disk to read its record. */
+  onIdle(run: () => void): void {
+    this.rows.onIdle(run);
+  }
+
+  #isPast(expireAtMs: number): boolean {
+    return expireAtMs !== 0 && expireAtMs <= this.#system.clock.wallMs();
+  }
+}

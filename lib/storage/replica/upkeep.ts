@@ -1,0 +1,189 @@
+/**
+ * What happens to stored records without a client's decision: their bookkeeping is renewed, dead
+ * ones are forgotten, and copies that this node need not hold any more are dropped. None of this
+ * draws a dot.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Later } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { pruned, remove, type VersionVector, withoutPast } from '../../model/causal/record.ts';
+import { soleExpiry } from '../../model/causal/successor.ts';
+import { isExpired, isForgotten } from '../../model/causal/visible.ts';
+import type { FlushStamps } from '../records/flush-stamps.ts';
+import type { Place } from '../records/place.ts';
+import { type Noted, standingOf } from '../records/standing.ts';
+import {
+  readStanding,
+  readStored,
+  recordIn,
+  type StoredRecord,
+  sealEncoded,
+} from '../records/stored-record.ts';
+import type { ForgottenActors } from './forgotten-actors.ts';
+import type { RowChanges } from './row-changes.ts';
+import type { Pending } from './rows/overlay.ts';
+import { RowBatch } from './rows/row-batch.ts';
+import { nonEmpty, type Rows } from './rows/rows.ts';
+
+/** What becomes of a row. `restand`: its bookkeeping follows from the record and the clock. */
+export type Deed = 'keep' | 'restand' | 'delete';
+
+export interface UpkeepOptions {
+  readonly system: System;
+  readonly forgotten: ForgottenActors;
+  flushed(): FlushStamps;
+}
+
+export class Upkeep {
+  readonly #rows: Rows;
+  readonly #changes: RowChanges;
+  readonly #options: UpkeepOptions;
+
+  constructor(rows: Rows, changes: RowChanges, options: UpkeepOptions) {
+    this.#rows = rows;
+    this.#changes = changes;
+    this.#options = options;
+  }
+
+  /**
+   * Rewrites the bookkeeping of the newest row, or deletes it, for the sweeper and the scanner.
+   * Draws no dot and does not change the record. `decide` runs in the key's order, in the turn of
+   * the change; `forgotten`: a flush has hidden all that the record knows.
+   */
+  maintain(
+    place: Place,
+    decide: (stored: StoredRecord | undefined, forgotten: boolean) => Deed,
+  ): Later<void> {
+    return this.#rows.change(place, 'change', (row) => {
+      const none = { pending: undefined, result: undefined };
+      const stored = row && readStored(row);
+      const flushStamp = this.#options.flushed().of(place.db);
+      const upkeep = decide(stored, stored !== undefined && isForgotten(stored.record, flushStamp));
+      if (row === undefined || stored === undefined || upkeep === 'keep') return none;
+      const restood = {
+        ...stored,
+        ...standingOf(stored.record, this.#options.system.clock.wallMs()),
+      };
+      const next = upkeep === 'delete' ? undefined : restood;
+      return { pending: this.#changes.write(this.#rows, place, row, next), result: undefined };
+    });
+  }
+
+  /**
+   * The usual case of `maintain`: the only value of a record has expired, and its row is in memory.
+   * The record is marked as expired or, with `forget`, deleted. undefined if this is another case:
+   * also where the key may have elements, which it has replaced and which go before it.
+   */
+  expire(place: Place, dueAtMs: number, forget: boolean): Pending | undefined {
+    const row = nonEmpty(this.#rows.atHand(place) ?? emptyBytes);
+    if (row === undefined) return undefined;
+    const { standing, agendaAtMs } = readStanding(row);
+    if (standing !== 'expiring' || agendaAtMs !== dueAtMs) return undefined;
+    const record = recordIn(row);
+    const expiredAtMs = soleExpiry(record);
+    if (expiredAtMs === 0 || !this.#isPast(expiredAtMs)) return undefined;
+    if (forget && !place.isElement && this.#rows.mayHoldElements(place)) return undefined;
+    if (forget) return this.#changes.store(this.#rows, place, row, undefined, undefined);
+    const noted: Noted = { standing: 'expired', agendaAtMs: expiredAtMs };
+    const { crc32 } = this.#options.system.hashes;
+    const next = sealEncoded(place.storageKey, record, noted, row, crc32);
+    return this.#changes.store(this.#rows, place, row, next, noted);
+  }
+
+  /**
+   * Deletes a record that this node need no longer hold, if its row is still the one that the
+   * caller knows. Its actors go with it, so later writes of the key use new ones (rule: actor
+   * lifetime).
+   */
+  drop(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
+    return this.#changeIf(place, isStill, () => undefined);
+  }
+
+  dropIfUnchanged(place: Place, row: Buffer): Later<boolean> {
+    return this.drop(place, (held) => held.equals(row));
+  }
+
+  /** Removes the actors that have no value left in the record, under the same condition. */
+  prune(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
+    return this.#changeIf(place, isStill, (row) => {
+      const stored = readStored(row);
+      return { ...stored, record: pruned(stored.record) };
+    });
+  }
+
+  /** Lets a key cover these writes to its elements, which are over, under the same condition. */
+  cover(place: Place, seen: VersionVector, isStill: (row: Buffer) => boolean): Later<boolean> {
+    return this.#changeIf(place, isStill, (row) => {
+      const stored = readStored(row);
+      return { ...stored, record: remove(stored.record, seen) };
+    });
+  }
+
+  /** `next`: what is stored instead; undefined: nothing. */
+  #changeIf(
+    place: Place,
+    isStill: (row: Buffer) => boolean,
+    next: (row: Buffer) => StoredRecord | undefined,
+  ): Later<boolean> {
+    return this.#rows.change(place, 'overwrite', (row) => {
+      if (row === undefined || !isStill(row)) return { pending: undefined, result: false };
+      return { pending: this.#changes.write(this.#rows, place, row, next(row)), result: true };
+    });
+  }
+
+  /**
+   * Forgets these actors of the record's past, whatever has been written meanwhile, and for `forMs`
+   * also what arrives of them.
+   */
+  forgetPast(place: Place, past: VersionVector, forMs: number): Later<void> {
+    this.#options.forgotten.note(place, past, forMs);
+    return this.#rows.change(place, 'change', (row, pending) => {
+      const stored = row && readStored(row);
+      const record = stored && withoutPast(stored.record, past);
+      if (stored === undefined || record === undefined || record === stored.record) {
+        return { pending, result: undefined };
+      }
+      const next = { ...stored, record };
+      return { pending: this.#changes.write(this.#rows, place, row, next), result: undefined };
+    });
+  }
+
+  /** Deletes whatever is there, readable or not. */
+  remove(place: Place): Later<void> {
+    return this.#rows.change(place, 'overwrite', (row) => {
+      return { pending: this.#changes.write(this.#rows, place, row, undefined), result: undefined };
+    });
+  }
+
+  /** Deletes a corrupt record that this node need not hold; false if there is none. */
+  dropCorrupt(place: Place): Later<boolean> {
+    return this.#rows.change(place, 'overwrite', (_, _pending, corrupt) => {
+      if (corrupt === undefined) return { pending: undefined, result: false };
+      return {
+        pending: this.#changes.write(this.#rows, place, undefined, undefined),
+        result: true,
+      };
+    });
+  }
+
+  /** Removes the rows that `choose` picks, in one turn with its decision. */
+  removeRows(
+    places: readonly Place[],
+    choose: (find: (place: Place) => Buffer | undefined) => readonly Place[],
+  ): Later<{ readonly gone: number; readonly done: Later<void> }> {
+    return this.#rows.together(places, (find) => {
+      const rowOf = (place: Place): Buffer | undefined => nonEmpty(find(place) ?? emptyBytes);
+      const chosen = choose(rowOf);
+      const batch = new RowBatch();
+      for (const place of chosen) {
+        const row = rowOf(place);
+        if (row !== undefined) this.#changes.write(batch, place, row, undefined);
+      }
+      return { gone: chosen.length, done: this.#rows.writeAll(batch) };
+    });
+  }
+
+  #isPast(expireAtMs: number): boolean {
+    return isExpired(expireAtMs, this.#options.system.clock.wallMs());
+  }
+}

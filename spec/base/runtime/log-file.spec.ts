@@ -1,0 +1,136 @@
+import { execFileSync } from 'node:child_process';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  readSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { LogFile } from '../../../lib/base/runtime/log-file.ts';
+import { temporaryDirectory } from '../../support/server-process.ts';
+
+describe('the log file', () => {
+  let directory: string;
+  let path: string;
+  let linesLost: number;
+  let log: LogFile;
+
+  beforeEach(() => {
+    directory = join(temporaryDirectory(), 'logs');
+    path = join(directory, 'node.log');
+    linesLost = 0;
+    log = new LogFile(path, (lines) => {
+      linesLost += lines;
+    });
+  });
+  afterEach(() => log.close());
+
+  const text = (): string => readFileSync(path, 'utf8');
+
+  it('is made with its directory, and grows from one process to the next', () => {
+    log.write('one\n');
+    log.close();
+    log = new LogFile(path, () => {});
+    log.write('two\n');
+    expect(text()).to.equal('one\ntwo\n');
+  });
+
+  it('is opened anew once it was renamed, as logrotate does', () => {
+    log.write('old\n');
+    renameSync(path, `${path}.1`);
+    log.write('new\n');
+    expect(readFileSync(`${path}.1`, 'utf8')).to.equal('old\n');
+    expect(text()).to.equal('new\n');
+  });
+
+  it('goes on at its new end once it was emptied in place', () => {
+    log.write('old\n');
+    writeFileSync(path, '');
+    log.write('new\n');
+    expect(text()).to.equal('new\n');
+  });
+
+  it('comes back with its directory', () => {
+    rmSync(directory, { recursive: true });
+    log.write('one\n');
+    expect(text()).to.equal('one\n');
+  });
+
+  it('is written by the name that the operator gave, whatever its bytes', () => {
+    log.close();
+    log = new LogFile(join(directory, 'caf\udce9.log'), () => {});
+    log.write('one\n');
+    const name = Buffer.concat([
+      Buffer.from(`${directory}/caf`),
+      Buffer.of(0xe9),
+      Buffer.from('.log'),
+    ]);
+    expect(existsSync(name)).to.equal(true);
+  });
+
+  describe('while it cannot be written', () => {
+    beforeEach(() => {
+      log.close();
+      rmSync(directory, { recursive: true });
+      writeFileSync(directory, 'in the place of the directory');
+      log = new LogFile(path, (lines) => {
+        linesLost += lines;
+      });
+    });
+
+    function makeRoom(): void {
+      rmSync(directory);
+      mkdirSync(directory);
+    }
+
+    it('says why, and keeps its lines in their order', () => {
+      log.write('one\n');
+      log.write('two\n');
+      expect(log.fault).to.have.property('code', 'ENOTDIR');
+      makeRoom();
+      log.write('three\n');
+      expect(log.fault).to.equal(undefined);
+      expect(text()).to.equal('one\ntwo\nthree\n');
+      expect(linesLost).to.equal(0);
+    });
+
+    it('keeps a megabyte, and counts what is lost beyond', () => {
+      const line = `${'x'.repeat(1023)}\n`;
+      for (let count = 0; count < 1030; count += 1) log.write(line);
+      makeRoom();
+      log.write('last\n');
+      expect(text()).to.equal(`${line.repeat(1024)}`);
+      expect(linesLost).to.equal(7);
+    });
+  });
+
+  it('may be a named pipe, and waits for its reader without stopping the process', () => {
+    const pipe = join(temporaryDirectory(), 'pipe');
+    execFileSync('mkfifo', [pipe]);
+    const piped = new LogFile(pipe, () => {});
+    piped.write('one\n');
+    expect(piped.fault).to.have.property('code', 'ENXIO');
+    const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
+    piped.write('two\n');
+    expect(piped.fault).to.equal(undefined);
+    const read = Buffer.alloc(100);
+    expect(read.toString('utf8', 0, readSync(reader, read))).to.equal('one\ntwo\n');
+    closeSync(reader);
+    piped.close();
+  });
+
+  it('takes no harm from a full disk', function () {
+    if (!existsSync('/dev/full')) this.skip();
+    const full = new LogFile('/dev/full', () => {});
+    full.write('one\n');
+    expect(full.fault).to.have.property('code', 'ENOSPC');
+    full.close();
+  });
+});

@@ -1,0 +1,86 @@
+import { expect } from 'chai';
+import { LongWaits } from '../../../lib/base/runtime/long-waits.ts';
+import type { Command } from '../../../lib/commands/command.ts';
+import { commandTable } from '../../../lib/commands/dispatch/table.ts';
+import { slotOf } from '../../../lib/model/ring/slots.ts';
+import { Frame } from '../../support/fake-ports.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+describe('what requests wait for', () => {
+  const [slot, another] = [7, 7 + 256];
+
+  function waits(): LongWaits {
+    const all = new LongWaits(new ManualTime());
+    all.shortestMs = 1;
+    return all;
+  }
+
+  function named(all: LongWaits, sinceMs: number, untilMs: number, slots = [slot]): unknown {
+    return Object.fromEntries(all.during({ sinceMs, untilMs }, slots));
+  }
+
+  it('is named for the slots of the request and for its time alone', () => {
+    const all = waits();
+    all.note('disk', slot, 100, 150);
+    all.note('disk', another, 100, 190);
+    expect(named(all, 120, 200)).to.deep.equal({ disk: 30 });
+    expect(named(all, 120, 200, [slot, another])).to.deep.equal({ disk: 70 });
+    expect(named(all, 150, 200)).to.deep.equal({});
+  });
+
+  it('is named for each slot of writes that reached the disk together', async () => {
+    const time = new ManualTime();
+    const all = new LongWaits(time);
+    all.shortestMs = 1;
+    const sinceMs = all.nowMs;
+    await time.advance(20);
+    all.noteWrites(sinceMs, () => new Set([slot, another]));
+    expect(named(all, 0, all.nowMs)).to.deep.equal({ disk: 20 });
+    expect(named(all, 0, all.nowMs, [another])).to.deep.equal({ disk: 20 });
+    expect(named(all, 0, all.nowMs, [slot + 1])).to.deep.equal({});
+  });
+
+  it('is the quorum only from the turn of the request on', () => {
+    const all = waits();
+    all.note('queue', slot, 100, 140);
+    all.note('quorum', slot, 100, 145);
+    expect(named(all, 90, 200)).to.deep.equal({ queue: 40, quorum: 5 });
+  });
+
+  it('is forgotten where it was short, and of many long ones the oldest', () => {
+    const all = waits();
+    all.note('disk', slot, 0, 0.9);
+    expect(named(all, 0, 1000)).to.deep.equal({});
+    for (let ms = 0; ms < 100; ms += 2) all.note('disk', slot, ms, ms + 2);
+    expect(named(all, 0, 1000)).to.deep.equal({ disk: 64 });
+  });
+
+  it('stands in SLOWLOG behind the arguments, so that entries keep their six fields', async () => {
+    const slow: Command = {
+      name: 'slow',
+      arity: 2,
+      flags: ['readonly'],
+      keys: { first: 1, last: 1, step: 1 },
+      group: 'string',
+      since: '0.2.0',
+      summary: 'Wait for other nodes',
+      syntax: 'key',
+      handler: async ({ ports }, [, key = Buffer.of()]) => {
+        const sinceMs = ports.longWaits.nowMs;
+        await frame.time.advance(50);
+        ports.longWaits.note('quorum', slotOf(key), sinceMs);
+        return 1;
+      },
+    };
+    const frame = new Frame({ rows: [...commandTable, slow] });
+    const session = frame.connect();
+    await frame.run(session, 'SLOW', 'k');
+    const [entry] = (await frame.run(session, 'SLOWLOG GET')) as unknown[][];
+    expect(entry?.slice(2)).to.deep.equal([
+      50_000,
+      ['SLOW', 'k', '... (waited: quorum 50 ms)'],
+      '127.0.0.1:50001',
+      '',
+    ]);
+  });
+});

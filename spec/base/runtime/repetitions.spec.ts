@@ -1,0 +1,23 @@
+import { expect } from 'chai';
+import { linesPerPeriod, periodMs, Repetitions } from '../../../lib/base/runtime/repetitions.ts';
+
+describe('repeated log lines', () => {
+  it('are written up to a number in a minute, each text for itself', () => {
+    const repetitions = new Repetitions();
+    repetitions.turn(0);
+    const admitted = Array.from({ length: 1000 }, () => repetitions.admit('a'));
+    expect(admitted.filter((isAdmitted) => isAdmitted)).to.have.length(linesPerPeriod);
+    expect(repetitions.admit('b')).to.equal(true);
+  });
+
+  it('are counted beyond, and written again in the next minute', () => {
+    const repetitions = new Repetitions();
+    repetitions.turn(0);
+    for (let count = 0; count < linesPerPeriod + 5; count += 1) repetitions.admit('a');
+    repetitions.admit('b');
+    expect(repetitions.turn(periodMs - 1)).to.deep.equal([]);
+    expect(repetitions.turn(periodMs)).to.deep.equal([{ text: 'a', lines: 5 }]);
+    expect(repetitions.admit('a')).to.equal(true);
+    expect(repetitions.turn(2 * periodMs)).to.deep.equal([]);
+  });
+});

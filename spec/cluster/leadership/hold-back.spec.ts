@@ -1,0 +1,100 @@
+import { expect } from 'chai';
+import { wireText } from '../../../lib/base/error-codes.ts';
+import { Deferred } from '../../../lib/base/later.ts';
+import { HoldBack, type Ticket } from '../../../lib/cluster/leadership/hold-back.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+const timeoutMs = 5000;
+
+function rig() {
+  const time = new VirtualTime(1);
+  const ring = { coordinator: 1 as number | undefined, layout: 1, isFilledSoon: true };
+  const own = { isChanging: false, isWaking: false };
+  const holdBack = new HoldBack({
+    system: time.system(),
+    coordinatorOf: () => ring.coordinator,
+    layout: () => ring.layout,
+    isFilledSoon: () => ring.isFilledSoon,
+    isChanging: () => own.isChanging,
+    isWaking: () => own.isWaking,
+    timeoutMs: () => timeoutMs,
+  });
+  const left: unknown[] = [];
+  const wait = (ticket: Ticket): void =>
+    holdBack.turnOf(ticket).listen(
+      () => left.push(ticket.number),
+      (error) => left.push((error as Error).message),
+    );
+  const send = (ticket: Ticket): Deferred<void> => {
+    const answer = new Deferred<void>();
+    holdBack.watch(ticket, answer);
+    return answer;
+  };
+  return { time, ring, own, holdBack, left, wait, send };
+}
+
+describe('the hold-back queue', () => {
+  for (const what of ['coordinator', 'layout'] as const) {
+    it(`admits requests beside unanswered ones of their slot while its ${what} is the same`, () => {
+      const { ring, holdBack, send } = rig();
+      const answer = send(holdBack.ticket([7]));
+      const admits = (slot: number): boolean => holdBack.admits(holdBack.ticket([slot]));
+      expect(admits(7)).to.equal(true);
+      ring[what] = 2;
+      expect([admits(7), admits(8)]).to.deep.equal([false, true]);
+      answer.settle();
+      expect(admits(7)).to.equal(true);
+    });
+  }
+
+  it('holds writes during each change of this node, and batches only after a standstill', () => {
+    const { own, holdBack } = rig();
+    const admitted = () =>
+      (['write', 'batch'] as const).filter((kind) => holdBack.admits(holdBack.ticket([7], kind)));
+    own.isChanging = true;
+    expect(admitted()).to.deep.equal(['batch']);
+    own.isWaking = true;
+    expect(admitted()).to.deep.equal([]);
+  });
+
+  it('lets requests go in the order in which they came, whichever was refused first', async () => {
+    const { time, holdBack, left, wait, send } = rig();
+    const [first, second] = [holdBack.ticket([7]), holdBack.ticket([7])];
+    const answer = send(first);
+    wait(second);
+    await time.advance(100);
+    expect(left).to.deep.equal([]);
+    answer.settle();
+    wait(first);
+    await time.advance(100);
+    expect(left).to.deep.equal([first.number, second.number]);
+  });
+
+  it('holds what shares any slot with an earlier request that waits, and nothing else', async () => {
+    const { time, holdBack, left, wait, send } = rig();
+    send(holdBack.ticket([7]));
+    const earlier = holdBack.ticket([8]);
+    wait(holdBack.ticket([7, 8]));
+    const later = [8, 9].map((slot) => holdBack.ticket([slot]));
+    expect([earlier, ...later].map((one) => holdBack.admits(one))).to.deep.equal([
+      true,
+      false,
+      true,
+    ]);
+    for (const ticket of later) wait(ticket);
+    await time.advance(100);
+    expect(left).to.deep.equal([later[1]?.number]);
+  });
+
+  it('holds a request without a coordinator only while one is expected, and until its time is over', async () => {
+    const { time, ring, holdBack, left, wait } = rig();
+    ring.coordinator = undefined;
+    wait(holdBack.ticket([7]));
+    await time.advance(timeoutMs - 100);
+    expect(left).to.deep.equal([]);
+    await time.advance(200);
+    expect(left).to.deep.equal([wireText.notCoordinator]);
+    ring.isFilledSoon = false;
+    expect(holdBack.admits(holdBack.ticket([7]))).to.equal(true);
+  });
+});

@@ -1,0 +1,67 @@
+/** Three members; one dies right after it has sent something. */
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { after, nothing } from '../../../lib/base/later.ts';
+import { LastMessages } from '../../../lib/cluster/leadership/last-messages.ts';
+import { Node } from '../../contract/transport-contract.ts';
+import { hostOf, type SimRig, simRig } from '../transport/sim-rig.ts';
+
+const commitKind = 2;
+
+interface Member extends Node {
+  lastMessages: LastMessages;
+  readonly heard: string[];
+}
+
+async function ring(rig: SimRig): Promise<readonly [Member, Member, Member]> {
+  const members = [0, 1, 2].map((index) =>
+    Object.assign(new Node(rig.machine(index)), { heard: [] as string[] }),
+  ) as unknown as [Member, Member, Member];
+  for (const member of members) {
+    const { transport, heard, machine } = member;
+    transport.handle(commitKind, ({ body }) => {
+      heard.push(body.toString());
+      return emptyBytes;
+    });
+    member.lastMessages = new LastMessages({
+      system: machine.system,
+      transport,
+      others: () => members.map(({ peerId }) => peerId).filter((id) => transport.isConnected(id)),
+    });
+    member.lastMessages.start();
+    await rig.run(transport.start(member.id));
+  }
+  for (const from of members) {
+    for (const to of members) {
+      if (from === to) continue;
+      from.transport.dial(to.address);
+      await rig.run(from.connected(to));
+    }
+  }
+  return members;
+}
+
+describe('a decision after the death of a member', () => {
+  for (const [held, where] of [
+    [1, 'at the node that decides'],
+    [2, 'at another member'],
+  ] as const) {
+    it(`comes after the last messages of that member have arrived ${where}`, async () => {
+      const rig = simRig();
+      const [dying, deciding, other] = await ring(rig);
+      rig.network.hold(hostOf(0), hostOf(held));
+      for (const to of [deciding, other]) {
+        const call = dying.transport.call(to.peerId, commitKind, Buffer.from('last'), 1000);
+        call.listen(nothing, nothing);
+      }
+      await rig.time.advance(1);
+      await rig.run(dying.transport.stop());
+      await rig.time.advance(5);
+      expect(deciding.lastMessages.areRecent).to.equal(true);
+      const heard = after(deciding.lastMessages.arrived, () => [...deciding.heard, ...other.heard]);
+      await rig.time.advance(20);
+      rig.network.release(hostOf(0), hostOf(held));
+      expect(await rig.run(heard)).to.deep.equal(['last', 'last']);
+    });
+  }
+});

@@ -1,0 +1,168 @@
+/** What members tell each other all the time. */
+import { expect } from 'chai';
+import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { varintBytes } from '../../../lib/base/bytes.ts';
+import { ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
+import { type Announced, Pings } from '../../../lib/cluster/leadership/pings.ts';
+import { firstTerm } from '../../../lib/cluster/leadership/terms.ts';
+import type { Said } from '../../../lib/cluster/membership/membership.ts';
+import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
+import type { Trackers } from '../../../lib/cluster/membership/topology.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+
+const databases = 3;
+
+/**
+ * Without what has been added since: abilities, term, the time of the ring, the nearest member,
+ * what all can do, and whether the disk is damaged or emptied.
+ */
+const firstRelease = (body: Buffer): Buffer =>
+  body.subarray(0, -2 * varintBytes(ownAbilities) - 11);
+
+describe('a ping', () => {
+  let rigs: readonly ReplicaRig[];
+  let time: VirtualTime;
+  let trackers: Trackers;
+  let heard: (readonly [number, Said])[];
+  let announced: (readonly [number, Announced])[];
+  let nearestMs: number | undefined;
+  let isEmptied: boolean;
+
+  beforeEach(async () => {
+    time = new VirtualTime(1);
+    rigs = [await ReplicaRig.started(0, time), await ReplicaRig.started(0, time)];
+    trackers = { adopted: 2 ** 31, complete: 8, reading: 7, oldest: 7 };
+    heard = [];
+    announced = [];
+    nearestMs = 3;
+    isEmptied = false;
+  });
+
+  afterEach(async () => {
+    for (const rig of rigs) await rig.end();
+  });
+
+  function pings(
+    index: number,
+    told = databases,
+    clock = new RingClock(time.system().clock),
+  ): Pings {
+    const { replica } = rigs[index] as ReplicaRig;
+    return new Pings(replica, clock, {
+      bootNonce: 2 ** 47 + index,
+      databases: { current: told, raiseTo: () => undefined },
+      endpoint: () => Buffer.alloc(0),
+      trackers: () => trackers,
+      disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied }),
+      heard: (member, said) => heard.push([member, said]),
+      announced: (member, said) => announced.push([member, said]),
+      term: () => 3,
+      nearestMs: () => nearestMs,
+      common: () => ownAbilities,
+      isDamaged: () => true,
+    });
+  }
+
+  it('tells the process it comes from, and how far that is with the layouts', () => {
+    pings(0).hear(4, pings(1).body(), 123);
+    const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
+    expect(heard).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
+    trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
+    pings(0).hear(4, pings(1).body(), 124);
+    expect(heard[1]?.[1].trackers).to.deep.equal(trackers);
+  });
+
+  it('tells whether its disk was emptied; an older node counts as emptied while it refills', () => {
+    for (const complete of [6, 7]) {
+      for (isEmptied of [false, true]) {
+        trackers = { ...trackers, complete };
+        const body = pings(1).body();
+        pings(0).hear(4, body, 0);
+        pings(0).hear(4, firstRelease(body), 0);
+        const told = heard.splice(0).map(([, said]) => said.isEmptied);
+        expect(told).to.deep.equal([isEmptied, complete < trackers.reading]);
+      }
+    }
+  });
+
+  it('tells of every flush, so that a node that missed it hears of it', async () => {
+    const [here, there] = rigs as readonly [ReplicaRig, ReplicaRig];
+    const stamp = there.replica.flushed.of(1) + there.clock.last + 4096;
+    const [said, listening] = [pings(1), pings(0)];
+    listening.hear(1, said.body(), 0);
+    expect(here.replica.flushed.of(1)).to.equal(0);
+    await time.run(there.replica.flush([1], stamp));
+    listening.hear(1, said.body(), 0);
+    await time.advance(100);
+    expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, stamp, 0]);
+  });
+
+  it('tells what its sender can do and whether it coordinates; one of the first release ends before that', () => {
+    const body = pings(1).body();
+    const nonce = 2 ** 47 + 1;
+    pings(0).hear(3, body, 0);
+    pings(0).hear(4, firstRelease(body), 0);
+    expect(announced).to.deep.equal([
+      [
+        3,
+        {
+          nonce,
+          abilities: ownAbilities,
+          term: 3,
+          nearestMs: 3,
+          common: ownAbilities,
+          isDamaged: true,
+        },
+      ],
+      [
+        4,
+        { nonce, abilities: 0, term: firstTerm, nearestMs: undefined, common: 0, isDamaged: false },
+      ],
+    ]);
+  });
+
+  it('tells how far the nearest member is, if that is known', () => {
+    for (const [told, heard] of [
+      [undefined, undefined],
+      [0, 0],
+      [0.2, 1],
+      [203.7, 204],
+    ]) {
+      nearestMs = told;
+      pings(0).hear(3, pings(1).body(), 0);
+      expect(announced.at(-1)?.[1].nearestMs, `${told}`).to.equal(heard);
+    }
+  });
+
+  it('is understood by a node of more databases, and by one of fewer', () => {
+    for (const told of [1, 2]) {
+      pings(0, told).hear(1, pings(1).body(), 0);
+      pings(0).hear(1, pings(1, told).body(), 0);
+    }
+    expect(heard).to.have.length(4);
+    expect(announced.map(([, said]) => said.abilities)).to.deep.equal(
+      heard.map(() => ownAbilities),
+    );
+  });
+
+  it('tells the time of the ring beside the own clock; where it is left out, both are one', () => {
+    const { clock } = time.system();
+    const ahead = new RingClock({ ...clock, wallMs: () => clock.wallMs() + 5000 });
+    const here = new RingClock(clock);
+    pings(0, databases, here).hear(1, pings(1, databases, ahead).body(), clock.monotonicMs());
+    expect(here.offsetMs).to.equal(-5000);
+    here.begin([1]);
+    expect(here.wallMs()).to.equal(clock.wallMs() + 5000);
+  });
+
+  it('of another version or cut short is refused', () => {
+    const body = pings(1).body();
+    for (let length = 0; length < firstRelease(body).length; length += 1) {
+      expect(() => pings(0).hear(1, body.subarray(0, length), 0), `${length}`).to.throw(CodecError);
+    }
+    const later = Buffer.from(body);
+    later[0] = 9;
+    expect(() => pings(0).hear(1, later, 0)).to.throw(CodecError, 'version');
+  });
+});

@@ -1,0 +1,24 @@
+import { expect } from 'chai';
+import { Retirement } from '../../../lib/cluster/leadership/retirement.ts';
+import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
+
+const soon = (): Promise<void> => new Promise((settle) => setImmediate(settle));
+
+describe('the retirement of a layout', () => {
+  it('is told once the writes are over that came by it, whatever has begun since', async () => {
+    const decisions = new UnderWay();
+    let oldest = 1;
+    let told = 0;
+    const tell = (): number => (told += 1);
+    const retirement = new Retirement({ oldest: () => oldest, decisions, tell });
+    const before = decisions.begin();
+    oldest = 2;
+    retirement.look();
+    decisions.begin();
+    await soon();
+    expect([retirement.oldest, retirement.isOver, told]).to.deep.equal([1, false, 0]);
+    before.end();
+    await soon();
+    expect([retirement.oldest, retirement.isOver, told]).to.deep.equal([2, true, 1]);
+  });
+});

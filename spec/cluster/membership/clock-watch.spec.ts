@@ -1,0 +1,63 @@
+/** Which clock of several is wrong, and what its node does about it. */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import {
+  ClockWatch,
+  clockErrorMaxMs,
+  clockErrorMs,
+} from '../../../lib/cluster/membership/clock-watch.ts';
+import { LogBook } from '../../support/logs.ts';
+
+const monthMs = 30 * 86_400_000;
+
+describe('the clocks of a ring', () => {
+  let log: LogBook;
+  let watch: ClockWatch;
+
+  beforeEach(() => {
+    log = new LogBook();
+    watch = new ClockWatch(log);
+  });
+
+  it('are right where most of them are, however wrong the others', () => {
+    const clocks = fc.record({
+      right: fc.array(fc.integer({ min: -400, max: 400 }), { minLength: 2, maxLength: 9 }),
+      wrong: fc.array(fc.integer({ min: -monthMs, max: monthMs }), { maxLength: 8 }),
+    });
+    fc.assert(
+      fc.property(clocks, ({ right, wrong }) => {
+        const all = [...right, ...wrong.slice(0, right.length - 1)];
+        for (const [index, own] of all.entries()) {
+          const errorMs = clockErrorMs(all.flatMap((at, one) => (one === index ? [] : own - at)));
+          const isRight = Math.abs(errorMs) <= clockErrorMaxMs;
+          if (index < right.length) expect(isRight).to.equal(true);
+          else if (Math.abs(own) > 400 + clockErrorMaxMs) expect(isRight).to.equal(false);
+        }
+      }),
+      { seed: 1, numRuns: 300 },
+    );
+  });
+
+  it('stop writes at the node whose clock is wrong, until it is right', () => {
+    watch.look([monthMs, monthMs]);
+    watch.look([monthMs, monthMs]);
+    expect(watch.refusal).to.deep.equal({
+      of: 'writes',
+      text:
+        'CLUSTERDOWN the clock of this node is 2592000 s ahead of those of the others: it takes ' +
+        'no writes until that is right',
+    });
+    watch.look([-5000, -5000]);
+    expect(watch.refusal?.text, 'set too far back').to.include('5 s behind');
+    expect(log.lines).to.have.length(1);
+    watch.look([monthMs]);
+    expect(watch.refusal, 'one that is left does not make it right').to.not.equal(undefined);
+    watch.look([3, -3]);
+    expect(watch.refusal).to.equal(undefined);
+  });
+
+  it('stop nothing where there are two, and both nodes warn once', () => {
+    for (const offsetMs of [monthMs, monthMs, -monthMs]) watch.look([offsetMs]);
+    expect([watch.refusal, log.lines.length]).to.deep.equal([undefined, 1]);
+  });
+});

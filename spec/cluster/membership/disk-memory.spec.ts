@@ -1,0 +1,89 @@
+import { expect } from 'chai';
+import { DiskMemory } from '../../../lib/cluster/membership/disk-memory.ts';
+
+const peer = 'a';
+const minuteMs = 60_000;
+
+/** A process that syncs ten batches a second, heard once a second. */
+function live(memory: DiskMemory, nonce: number, opened: number, fromMs: number, forMs: number) {
+  let synced = 0;
+  for (let atMs = fromMs; atMs < fromMs + forMs; atMs += 1000) {
+    expect(memory.accepts(peer, { nonce, opened, synced }, false, atMs)).to.equal(true);
+    synced = opened + (atMs - fromMs) / 100;
+  }
+  return synced;
+}
+
+describe('the memory of disks', () => {
+  it('accepts a process that goes on where the last one ended, or lacks a moment', () => {
+    const memory = new DiskMemory();
+    const last = live(memory, 1, 0, 0, 5 * minuteMs);
+    memory.gone(peer, 0);
+    const next = live(memory, 2, last, 6 * minuteMs, minuteMs);
+    memory.gone(peer, 0);
+    const lacking = { nonce: 3, opened: next - 50, synced: 0 };
+    expect(memory.accepts(peer, lacking, false, 8 * minuteMs)).to.equal(true);
+  });
+
+  it('refuses a disk that lacks minutes, until its node fills itself anew', () => {
+    const memory = new DiskMemory();
+    const last = live(memory, 1, 0, 0, 10 * minuteMs);
+    memory.gone(peer, 0);
+    const old = { nonce: 2, opened: last / 2, synced: 0 };
+    expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
+    expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
+    expect(memory.accepts(peer, old, true, 11 * minuteMs)).to.equal(true);
+    expect(memory.accepts(peer, { ...old, synced: last / 2 + 1 }, false, 12 * minuteMs)).to.equal(
+      true,
+    );
+  });
+
+  it('refuses the same copy again right after its node has filled itself', () => {
+    const memory = new DiskMemory();
+    const opened = live(memory, 1, 0, 0, 10 * minuteMs) / 2;
+    memory.gone(peer, 0);
+    memory.accepts(peer, { nonce: 2, opened, synced: 0 }, true, 11 * minuteMs);
+    memory.accepts(peer, { nonce: 2, opened, synced: opened + 9 }, false, 11 * minuteMs + 100);
+    memory.gone(peer, 0);
+    const nowMs = 11 * minuteMs + 200;
+    expect(memory.accepts(peer, { nonce: 3, opened, synced: 0 }, false, nowMs)).to.equal(false);
+    const filled = { nonce: 4, opened: opened + 9, synced: 0 };
+    expect(memory.accepts(peer, filled, false, nowMs)).to.equal(true);
+  });
+
+  it('knows what a process began with from when that has synced anything', () => {
+    for (const synced of [0, 1001]) {
+      const memory = new DiskMemory();
+      memory.accepts(peer, { nonce: 1, opened: 1000, synced: 0 }, false, 0);
+      memory.accepts(peer, { nonce: 1, opened: 1000, synced }, false, 100);
+      memory.gone(peer, 0);
+      const next = { nonce: 2, opened: 900, synced: 0 };
+      expect(memory.accepts(peer, next, false, 200)).to.equal(synced === 0);
+    }
+  });
+
+  it('takes no ping that was sent before its link ended for a sign of life', () => {
+    for (const [sentAfterMs, lives] of [
+      [9 * minuteMs, false],
+      [11 * minuteMs, true],
+    ] as const) {
+      const memory = new DiskMemory();
+      const synced = live(memory, 1, 0, 0, 9 * minuteMs);
+      const nowMs = 12 * minuteMs;
+      memory.gone(peer, 10 * minuteMs);
+      memory.accepts(peer, { nonce: 1, opened: 0, synced }, false, nowMs, sentAfterMs);
+      const old = { nonce: 2, opened: 10, synced: 0 };
+      expect(memory.accepts(peer, old, false, nowMs)).to.equal(lives);
+    }
+  });
+
+  it('leaves a copy that runs beside the original to others', () => {
+    const memory = new DiskMemory();
+    live(memory, 1, 0, 0, 10 * minuteMs);
+    const copy = { nonce: 2, opened: 10, synced: 0 };
+    expect(memory.accepts(peer, copy, false, 10 * minuteMs)).to.equal(true);
+    expect(
+      memory.accepts(peer, { nonce: 1, opened: 0, synced: 6000 }, false, 10 * minuteMs),
+    ).to.equal(true);
+  });
+});

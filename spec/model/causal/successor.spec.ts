@@ -1,0 +1,66 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { u48Max } from '../../../lib/base/bytes.ts';
+import { merge, plainSibling, put, type Record } from '../../../lib/model/causal/record.ts';
+import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
+import { expiryIn, newestSeen, successorStamp } from '../../../lib/model/causal/successor.ts';
+import { supersedes } from '../../../lib/storage/records/incoming.ts';
+import { closeRecord, siblingOf } from './arbitraries.ts';
+
+function encode(record: Record, room = 0): Buffer {
+  const bytes = Buffer.alloc(room + recordBytes(record));
+  writeRecord(bytes, room, record);
+  return bytes;
+}
+
+/** What a plain write by a node that has seen `seen` makes of it. */
+function writtenOver(seen: Record, actor: number, expireAtMs = 0): Record {
+  const stamp = Math.max(0, ...seen.vv.map((dot) => dot.stamp)) + 1;
+  const bytes = Buffer.from('value');
+  return put(seen, seen.vv, plainSibling({ actor, stamp }, bytes, expireAtMs));
+}
+
+describe('a successor known by its bytes', () => {
+  it('is every plain write whose writer has seen what is held', () => {
+    fc.assert(
+      fc.property(closeRecord(), fc.nat(4), fc.nat(9), fc.nat(1), (held, actor, room, expiry) => {
+        const next = writtenOver(held, actor, expiry * u48Max);
+        const stamp = successorStamp(encode(next), encode(held, room), room);
+        expect(stamp).to.equal(next.siblings[0]?.order);
+        expect(successorStamp(encode(next), undefined, 0)).to.equal(stamp);
+        expect(expiryIn(encode(next))).to.equal(expiry * u48Max);
+        expect(newestSeen(encode(next))).to.equal(Math.max(...next.vv.map((dot) => dot.stamp)));
+      }),
+    );
+  });
+
+  it('is not looked for where the siblings held are too many for one byte', () => {
+    const dots = Array.from({ length: 200 }, (_, at) => ({ actor: 1, stamp: at + 1 }));
+    const siblings = dots.map((dot) => siblingOf(dot));
+    const held: Record = { vv: [{ actor: 1, stamp: 200 }], siblings };
+    expect(successorStamp(encode(writtenOver(held, 1)), encode(held), 0)).to.equal(0);
+  });
+
+  it('supersedes what is held, whatever the bytes, and is sound', () => {
+    let found = 0;
+    const change = fc.tuple(fc.nat(), fc.oneof(fc.nat(3), fc.nat(255)));
+    const changes = fc.array(change, { maxLength: 2 });
+    fc.assert(
+      fc.property(closeRecord(), closeRecord(), fc.nat(9), changes, (held, seen, actor, edits) => {
+        const written = writtenOver(merge(held, seen), actor, (actor % 2) * u48Max);
+        const bytes = encode(actor > 4 ? seen : written);
+        for (const [at, value] of edits) bytes[at % bytes.length] = value;
+        const stamp = successorStamp(bytes, encode(held), 0);
+        if (stamp === 0) return;
+        found += 1;
+        const incoming = decodeRecord(bytes);
+        expect(supersedes(incoming, held.vv)).to.equal(true);
+        expect(incoming.siblings).to.have.length(1);
+        const expireAtMs = expiryIn(bytes);
+        expect(incoming.siblings[0]).to.include({ order: stamp, kind: 1, expireAtMs });
+      }),
+      { numRuns: 5000 },
+    );
+    expect(found).to.be.above(100);
+  });
+});

@@ -1,0 +1,152 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { Elements } from '../../../lib/model/collections/elements.ts';
+
+/** Runs of names that are set or deleted, with values of lengths that differ. */
+const steps = fc.array(
+  fc.record({
+    kind: fc.constantFrom<'set' | 'delete'>('set', 'set', 'delete'),
+    from: fc.nat(400),
+    count: fc.nat(400),
+    length: fc.constantFrom(0, 8, 8, 100, 3000, 40_000),
+  }),
+  { minLength: 1, maxLength: 20 },
+);
+
+describe('the elements of a key', () => {
+  it('are found whether their names are longer than a Map hashes, as they come and go', () => {
+    const elements = new Elements(1);
+    const names = Array.from({ length: 100 }, (_, at) => `${at}`.padStart(17_000, 'x'));
+    for (const [at, name] of names.entries()) elements.set(name, `${at}`);
+    for (const [at, name] of names.entries()) expect(elements.delete(name)).to.equal(`${at}`);
+    expect(elements.size).to.equal(0);
+  });
+
+  for (const [what, mapMax] of [
+    ['as objects', 10_000],
+    ['in slabs', 0],
+    ['as objects and in slabs by turns', 100],
+  ] as const) {
+    it(`are listed as before when what was taken is put back, ${what}`, () => {
+      fc.assert(
+        fc.property(fc.uniqueArray(fc.nat(49)), (places) => {
+          const elements = new Elements(1, mapMax);
+          for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
+          const listed = (): readonly string[] => Array.from(elements, ({ name }) => name);
+          const before = listed();
+          const taken = places.flatMap((at) => elements.take(`${at * 7}`) ?? []);
+          for (const element of taken.reverse()) elements.putBack(element);
+          expect(listed()).to.deep.equal(before);
+        }),
+      );
+    });
+
+    it(`are a Map from names to values, ${what}`, () => {
+      fc.assert(
+        fc.property(steps, (changes) => {
+          const elements = new Elements(1, mapMax);
+          const map = new Map<string, string>();
+          for (const [round, { kind, from, count, length }] of changes.entries()) {
+            for (let at = from; at < from + count; at += length > 100 ? 50 : 1) {
+              const name = `\xff${at}`;
+              const value = String.fromCharCode(round + 200).repeat(length);
+              // Each kind of change comes behind a look, and without one.
+              if (at % 3 === 0) expect(elements.has(name)).to.equal(map.has(name));
+              const isNew = kind === 'set' && at % 2 === 0 && !map.has(name);
+              if (isNew) elements.add(name, value);
+              else {
+                const before = kind === 'set' ? elements.set(name, value) : elements.delete(name);
+                expect(before).to.equal(map.get(name));
+              }
+              if (kind === 'set') map.set(name, value);
+              else map.delete(name);
+            }
+          }
+          expect(elements.size).to.equal(map.size);
+          for (let at = 0; at < 800; at += 1) {
+            expect(elements.get(`\xff${at}`)).to.equal(map.get(`\xff${at}`));
+            expect(elements.has(`\xff${at}`)).to.equal(map.has(`\xff${at}`));
+          }
+          const found = [...elements].map(({ name, value }) => [name, value]);
+          expect(new Map(found as [string, string][])).to.deep.equal(map);
+        }),
+        { numRuns: 40 },
+      );
+    });
+  }
+
+  it('show a change of the one that was added or read last', () => {
+    const elements = new Elements(1, 0);
+    elements.add('a', 'first');
+    for (const value of ['other', 'a longer one']) {
+      elements.set('a', value);
+      expect(elements.ranked('name').at(0)?.value).to.equal(value);
+    }
+    expect(elements.delete('a')).to.equal('a longer one');
+  });
+
+  for (const [what, mapMax] of [
+    ['as objects', 10_000],
+    ['in slabs', 0],
+  ] as const) {
+    it(`that are there throughout are paged through once, ${what}`, () => {
+      fc.assert(
+        fc.property(
+          fc.integer({ min: 1, max: 2000 }),
+          fc.integer({ min: 1, max: 3000 }),
+          (size, count) => {
+            const elements = new Elements(7, mapMax);
+            for (let n = 0; n < size; n += 1) elements.set(`stays ${n}`, '');
+            const seen: string[] = [];
+            let from = 0;
+            do {
+              const { next, page } = elements.page(from, count);
+              seen.push(...page.map(({ name }) => name).filter((name) => name.startsWith('stays')));
+              elements.set(`comes ${from}`, '');
+              if (from % 2 === 0) elements.delete(`comes ${from}`);
+              from = next;
+            } while (from !== 0);
+            expect(seen).to.have.length(size);
+            expect(new Set(seen).size).to.equal(size);
+          },
+        ),
+        { numRuns: 30 },
+      );
+    });
+  }
+
+  it('are drawn at random at the same cost, however many were there before', () => {
+    const elements = new Elements(1, 100);
+    for (let n = 0; n < 10_000; n += 1) elements.add(String(n), '');
+    for (let n = 0; n < 9990; n += 1) elements.delete(String(n));
+    let draws = 0;
+    const drawn = elements.sample(5, (limit) => {
+      draws += 1;
+      return draws % limit;
+    });
+    expect(drawn).to.have.length(5);
+    expect(draws).to.be.below(50);
+  });
+
+  it('give memory back when few are left of very many, and keep their order', () => {
+    const elements = new Elements(1, 100);
+    for (let n = 0; n < 50_000; n += 1) elements.add(String(n).padStart(5, '0'), '');
+    elements.ranked('name');
+    const most = elements.bytes;
+    for (let n = 0; n < 49_500; n += 1) elements.delete(String(n).padStart(5, '0'));
+    expect(elements.bytes).to.be.below(most / 10);
+    const [first] = elements.ranked('name').range(0, 1, false);
+    expect([elements.size, first?.name]).to.deep.equal([500, '49500']);
+  });
+
+  it('give memory back when others take their places, whatever stays for ever', () => {
+    const elements = new Elements(1, 100);
+    const value = 'x'.repeat(100);
+    for (let n = 0; n < 60_000; n += 1) {
+      elements.set(String(n), value);
+      if (n >= 1000 && n % 1000 !== 0) elements.delete(String(n - 999));
+    }
+    expect(elements.size).to.be.below(1200);
+    expect(elements.bytes).to.be.below(2 ** 20);
+  });
+});

@@ -1,0 +1,51 @@
+import { expect } from 'chai';
+import {
+  compareTexts,
+  type Element,
+  type Ordering,
+  prefixes,
+} from '../../../lib/model/collections/ordering.ts';
+import { sorted } from '../../../lib/model/collections/sorting.ts';
+
+const count = 50_000;
+/** A step looks at a thousand elements, or merges some thousands. */
+const comparisonsMax = 20_000;
+
+/** The order of names; `compared` is called for each comparison. */
+function byName(compared: () => void): Ordering<Element> {
+  return {
+    prefixOf: prefixes.name,
+    prefixAt: prefixes.name,
+    hasValue: (item, value) => item.value === value,
+    read: (element) => element,
+    fetch: () => {},
+    compare: (a, b) => {
+      compared();
+      return compareTexts(a.name, b.name);
+    },
+  };
+}
+
+describe('sorting', () => {
+  for (const beginning of ['', 'all begin like this: ']) {
+    const title = beginning === '' ? 'differ at once' : 'begin alike';
+    it(`takes short steps where names ${title}`, () => {
+      const names = Array.from({ length: count }, (_, at) => {
+        return beginning + String((at * 7919) % count).padStart(6, '0');
+      });
+      let comparisons = 0;
+      const steps = sorted(
+        byName(() => {
+          comparisons += 1;
+        }),
+        names.map((name) => ({ name, value: '', hash: 0 })),
+      );
+      let step = steps.next();
+      for (; step.done !== true; step = steps.next()) {
+        expect(comparisons).to.be.below(comparisonsMax);
+        comparisons = 0;
+      }
+      expect(step.value.items.map(({ name }) => name)).to.deep.equal(names.sort());
+    });
+  }
+});

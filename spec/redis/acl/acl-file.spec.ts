@@ -1,0 +1,51 @@
+/** Fuzzes the ACL file parser against the rule parser and the writer. */
+import { createHash } from 'node:crypto';
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
+import { describe as describeRights } from '../../../lib/redis/acl/description.ts';
+import { applyRules, newRights } from '../../../lib/redis/acl/rights.ts';
+import { readUsers } from '../../../lib/redis/acl/user-lines.ts';
+
+const sha256 = (text: string) => createHash('sha256').update(text, 'latin1').digest('hex');
+const terms = { catalogue, sha256, allChannels: false };
+
+const text = fc
+  .array(fc.constantFrom(...'aZ01,()|"#\\ \t\r\n\v\0\x85\xa0\xc3\xff'), { maxLength: 3 })
+  .map((bytes) => bytes.join(''));
+const prefix = fc.constantFrom('', '~', '%R~', '%W', '&', '>', '+get|', 'db=', 'db=1', '-json.');
+const plainRule = fc.tuple(prefix, text).map((parts) => parts.join(''));
+const rules = fc.array(
+  fc.oneof(
+    plainRule,
+    plainRule.map((rule) => `(${rule})`),
+  ),
+);
+
+describe('the ACL file format', () => {
+  it('round-trips every accepted rule', () => {
+    const property = fc.property(rules, (list) => {
+      const rights = applyRules(newRights(terms), list, terms, () => {});
+      const { users, faults } = readUsers(
+        `user u ${describeRights(rights, catalogue)}\n`,
+        'f',
+        terms,
+      );
+      expect(faults).to.deep.equal([]);
+      expect(users.get('u')?.rights).to.deep.equal(rights);
+    });
+    fc.assert(property, {
+      numRuns: 500,
+      examples: [[['%RW~*', '~a']], [['(~a) &b))']], [['+get|a +@all']]],
+    });
+  });
+
+  it('reports malformed input with its line number instead of throwing', () => {
+    fc.assert(
+      fc.property(rules, (list) => {
+        const { faults } = readUsers(`user u ${list.join(' ')}`, 'f', terms);
+        for (const fault of faults) expect(fault).to.match(/f:\d/);
+      }),
+    );
+  });
+});

@@ -1,0 +1,87 @@
+/** Rules as text, what they allow, and the text that says the same again. */
+import { createHash } from 'node:crypto';
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
+import { denialOf, type Wish } from '../../../lib/redis/acl/decision.ts';
+import { describe as describeRights } from '../../../lib/redis/acl/description.ts';
+import {
+  applyRules,
+  isUnlimited,
+  joinSelectors,
+  newRights,
+  type Rights,
+} from '../../../lib/redis/acl/rights.ts';
+
+const terms = {
+  catalogue,
+  sha256: (text: string) => createHash('sha256').update(text, 'latin1').digest('hex'),
+  allChannels: false,
+};
+
+function ruled(text: string, from: Rights = newRights(terms)): Rights {
+  const { rules } = joinSelectors(text.split(' '));
+  return applyRules(from, rules, terms, (rule, reason) => {
+    throw new Error(`${rule}: ${reason}`);
+  });
+}
+
+const rules = fc.array(
+  fc.oneof(
+    fc.constantFrom('on', 'off', 'nopass', '>a', '>b', 'resetpass', 'reset', '+@all', '-@all'),
+    fc.constantFrom('sanitize-payload', 'skip-sanitize-payload', 'clearselectors', '+select|0'),
+    fc.constantFrom('resetkeys', '%R~a', '%W~a', '~b', 'resetchannels', '&a', '&b', '(+get ~a)'),
+    fc.constantFrom('(+@all ~* &*)', '(%R~x &y -@all +@read -get)', '+get|a', '+failover'),
+    fc.constantFrom('db=2,1', 'alldbs', 'resetdbs', '(db=0 +get)', '-@blocking', '+@blocking'),
+    fc.constantFrom('+hexpire', '-hexpire', '-client|capa', '+@json', '-json.set'),
+    fc
+      .tuple(fc.constantFrom('+', '-'), fc.constantFrom(...catalogue.names))
+      .map((parts) => parts.join('')),
+    fc
+      .tuple(fc.constantFrom('+@', '-@'), fc.constantFrom('read', 'write', 'slow', 'admin', 'list'))
+      .map((parts) => parts.join('')),
+  ),
+  { maxLength: 12 },
+);
+
+const wish = (request: string, reads = true): Wish => {
+  const [command, key = ''] = request.split(' ');
+  const keys = key === '' ? [] : [{ key: Buffer.from(key), reads, writes: !reads }];
+  return {
+    command,
+    firstArgument: Buffer.from(key),
+    databases: () => [],
+    keys: () => keys,
+    channels: () => [],
+    readsAnyKey: () => false,
+  };
+};
+
+describe('the rights of a user', () => {
+  it('are the same again when their description is applied to a new user', () => {
+    fc.assert(
+      fc.property(rules, (words) => {
+        const rights = ruled(words.join(' '));
+        const again = ruled(describeRights(rights, catalogue));
+        expect(again).to.deep.equal(rights);
+      }),
+    );
+  });
+
+  it('need one selector that allows the whole request', () => {
+    const rights = ruled('+get ~a (+set ~b) (+get %W~c)');
+    expect(denialOf(rights, wish('get a'))).to.equal(undefined);
+    expect(denialOf(rights, wish('set b', false))).to.equal(undefined);
+    expect(denialOf(rights, wish('get b'))).to.deep.include({ reason: 'key' });
+    expect(denialOf(rights, wish('get c'))).to.deep.include({ reason: 'key' });
+    expect(denialOf(rights, wish('del a', false))).to.deep.include({ reason: 'command' });
+  });
+
+  it('are unlimited only with all commands, keys and channels at once', () => {
+    const unlimited = (text: string): boolean => isUnlimited(ruled(text), catalogue);
+    expect(unlimited('+@all ~* &*')).to.equal(true);
+    expect(unlimited('(+@all ~* &*)')).to.equal(true);
+    expect(unlimited('+@all ~* (&*)')).to.equal(false);
+    expect(unlimited('+@all ~* &* -get')).to.equal(false);
+  });
+});

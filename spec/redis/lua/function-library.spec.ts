@@ -1,0 +1,122 @@
+/** Libraries of functions: FUNCTION LOAD and FCALL here and on redis-server. */
+import { expect } from 'chai';
+import { RedisError } from '../../../lib/base/errors.ts';
+import { loadLibrary } from '../../../lib/redis/lua/function-library.ts';
+import type { FunctionLibrary } from '../../../lib/redis/lua/host.ts';
+import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
+import { describeWith } from '../../support/server-process.ts';
+import { checkpointFor, comparable, encode, fewCommands, RedisEngine } from './engines.ts';
+
+const first = '#!lua name=lib\n';
+const register = `${first}redis.register_function`;
+const callback = 'callback = function() return 1 end';
+
+/** Each is loaded; where that goes well, its function `f` is called with a key and an argument. */
+const libraries = [
+  `${register}('f', function(keys, args) return {keys, args, #keys} end)`,
+  `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`,
+  `${register}('f', function() return redis.call('incr', 'n') + redis.call('incr', 'n') end)`,
+  `${register}('f', function(keys) redis.call('set', keys[1], 'x') return redis.call('incr', keys[1]) end)`,
+  `${register}('f', function() return KEYS end)`,
+  `${register}('f', function() x = 1 end)`,
+  `${register}('f', function() return redis.register_function('g', function() end) end)`,
+  `${first}local function add(name, f) redis.register_function(name, f) end add('f', function() return string.rep('a', 3) end)`,
+  `${first}local names = {'e', 'f'} redis.register_function(names[2], function() return cjson.encode(names) end)`,
+  `${register}{function_name = 'f', ${callback}, flags = {'NO-WRITES'}}`,
+  `${register}('e', function() return 0 end) redis.register_function{FUNCTION_NAME = 'f', ${callback}}`,
+  `${first}local log = redis.log redis.register_function('f', function() return {pcall(log)} end)`,
+  `${register}()`,
+  `${register}('f')`,
+  `${register}(1, 2, 3)`,
+  `${register}('f g', function() end)`,
+  `${register}('f', 1)`,
+  `${register}{function_name = 'f'}`,
+  `${register}{${callback}}`,
+  `${register}{function_name = 'f', ${callback}, more = 1}`,
+  `${register}{function_name = 'f', ${callback}, flags = {'nosuch'}}`,
+  `${register}{function_name = 'f', ${callback}, flags = 1}`,
+  `${register}{function_name = 'f', callback = 1}`,
+  `${register}('f', function() end) redis.register_function('f', function() end)`,
+  `${register}{FUNCTION_name = 'F', Callback = function() return 'any case' end}`,
+  `${register}{function_name = {}, ${callback}}`,
+  `${register}{function_name = 'f', ${callback}, description = {}}`,
+  `${register}{function_name = 'f', ${callback}, description = 1}`,
+  `${register}{function_name = 'f', [true] = 1}`,
+  `#!lua name="lib"\nredis.register_function('f', function() end)`,
+  `#!lua "name=lib"\nredis.register_function('f', function() end)`,
+  `#!lua name="lib\nredis.register_function('f', function() end)`,
+  '#! lua name=lib\nreturn 1',
+  '#!lua name=',
+  `${first}return 1`,
+  `${first}redis.call('get', 'a')`,
+  `${first}local x = string.rep('a', 3)`,
+  `${first}x = 1`,
+  `${first}x = = 1`,
+  'return 1',
+  '#!lua\nreturn 1',
+  '#!js name=lib\nreturn 1',
+  '#!lua name=a-b\nreturn 1',
+  '#!lua name=lib more=1\nreturn 1',
+  '#!lua name=lib name=lib\nreturn 1',
+];
+
+const [key, argument] = ['k', 'a'];
+
+function answersHere(source: string): string {
+  let library: FunctionLibrary;
+  try {
+    library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+  } catch (error) {
+    if (error instanceof RedisError) return encode(new ErrorReply(error.message), 2);
+    throw error;
+  }
+  const reply = library.run('f', {
+    keys: [Buffer.from(key)],
+    argv: [Buffer.from(argument)],
+    seed: 0,
+    call: fewCommands(),
+    checkpoint: checkpointFor(2000),
+  });
+  return encode(Buffer.from(library.name), 2) + encode(reply, 2);
+}
+
+describeWith('redis-server', 'function libraries beside redis-server', () => {
+  let redis: RedisEngine;
+  before(async () => {
+    redis = await RedisEngine.start();
+  });
+  after(() => redis?.remove());
+
+  it('load, run and fail with the same answers', async () => {
+    const different: object[] = [];
+    for (const source of libraries) {
+      await redis.command('FLUSHALL');
+      await redis.command('FUNCTION', 'FLUSH');
+      const loaded = await redis.command('FUNCTION', 'LOAD', source);
+      const called = loaded.startsWith('-')
+        ? ''
+        : await redis.command('FCALL', 'f', 1, key, argument);
+      const [theirs, ours] = [comparable(loaded + called), comparable(answersHere(source))];
+      if (ours !== theirs) different.push({ source, ours, theirs });
+    }
+    expect(different).to.deep.equal([]);
+  });
+});
+
+describe('a function library', () => {
+  it('tells what it has registered', () => {
+    const source = `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`;
+    const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+    const found = library.functions.get('f');
+    expect(library.name).to.equal('lib');
+    expect(found?.description).to.equal('one');
+    expect([...(found?.flags ?? [])]).to.deep.equal(['no-writes']);
+  });
+
+  it('begins every call as it was loaded', () => {
+    const source = `${first}local n = 0 redis.register_function('f', function() n = n + 1 return n end)`;
+    const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+    const run = { keys: [], argv: [], seed: 0, call: () => null, checkpoint: () => {} };
+    expect([library.run('f', run), library.run('f', run)]).to.deep.equal([1, 1]);
+  });
+});

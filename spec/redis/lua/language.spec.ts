@@ -1,0 +1,38 @@
+/**
+ * Lua as Redis has it, down to the texts of errors: each paragraph of the files in `scripts` is a
+ * script, and both engines answer it with the same bytes.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import type { Protocol } from '../../../lib/redis/resp/resp-writer.ts';
+import { describeWith } from '../../support/server-process.ts';
+import { answerHere, comparable, RedisEngine } from './engines.ts';
+
+const folder = join(import.meta.dirname, 'scripts');
+const files = readdirSync(folder).sort();
+
+for (const protocol of [2, 3] satisfies Protocol[]) {
+  describeWith('redis-server', `Lua beside redis-server, in RESP${protocol}`, () => {
+    let redis: RedisEngine;
+    before(async () => {
+      redis = await RedisEngine.start(protocol);
+    });
+    after(() => redis?.remove());
+
+    for (const file of files) {
+      it(`answers the same to all scripts in ${file}`, async () => {
+        const scripts = readFileSync(join(folder, file), 'latin1')
+          .trim()
+          .split(/\n{2,}/);
+        const different: object[] = [];
+        for (const script of scripts) {
+          const theirs = comparable(await redis.run(script));
+          const ours = comparable(answerHere(script, protocol));
+          if (ours !== theirs) different.push({ script, ours, theirs });
+        }
+        expect(different).to.deep.equal([]);
+      });
+    }
+  });
+}

@@ -1,0 +1,23 @@
+import { expect } from 'chai';
+import { describeWith } from '../../support/server-process.ts';
+import { answerHere, comparable, RedisEngine } from './engines.ts';
+import { randomScript } from './random-script.ts';
+
+/** `npm run fuzz:lua` has more of them. */
+const runs = 1000;
+
+describeWith('redis-server', 'random Lua programs', () => {
+  let redis: RedisEngine;
+  before(async () => {
+    redis = await RedisEngine.start();
+  });
+  after(() => redis?.remove());
+
+  it('give the same here and on redis-server', async () => {
+    for (let seed = 1; seed <= runs; seed += 1) {
+      const script = randomScript(seed);
+      const theirs = comparable(await redis.run(script));
+      expect(comparable(answerHere(script)), `seed ${seed}:\n${script}`).to.equal(theirs);
+    }
+  });
+});

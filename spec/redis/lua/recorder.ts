@@ -1,0 +1,204 @@
+/**
+ * Stands between an application and redis-server, and writes down every script that runs: its inputs,
+ * the commands that it calls with their replies, and what it answers. To learn that, it has the
+ * server run the script with a `redis` around it that keeps a log.
+ */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import type { CommandReply } from '../../../lib/redis/lua/host.ts';
+import { ErrorReply, SimpleString } from '../../../lib/redis/resp/reply.ts';
+import { ProtocolError, RequestReader } from '../../../lib/redis/resp/resp-reader.ts';
+import type { Protocol } from '../../../lib/redis/resp/resp-writer.ts';
+import { encodeRequest } from '../../support/raw-client.ts';
+import { splitFrames } from '../../support/resp-frames.ts';
+
+export interface Recording {
+  readonly source: Buffer;
+  readonly keys: readonly Buffer[];
+  readonly argv: readonly Buffer[];
+  readonly calls: readonly { readonly args: readonly string[]; readonly reply: CommandReply }[];
+  readonly protocol: Protocol;
+  /** As the server sent it. */
+  readonly answer: string;
+}
+
+/** What became of a reply: what the application gets. */
+type Reading = (reply: Buffer) => Buffer;
+
+const asItIs: Reading = (reply) => reply;
+
+interface Connection {
+  protocol: Protocol;
+  /** For the replies that are still to come. */
+  readonly readings: Reading[];
+  /** Of the commands since MULTI. */
+  queued: Reading[] | undefined;
+}
+
+/** Lines of the script keep their numbers; numbers are logged with all their digits. */
+const before =
+  'local __log, __redis = {}, redis local function __run(...) local reply = __redis.pcall(...) ' +
+  'local args = {...} for i, v in ipairs(args) do if type(v) == "number" then ' +
+  'args[i] = string.format("%.17g", v) end end __log[#__log + 1] = {args, reply} return reply end ' +
+  'local redis = setmetatable({pcall = __run, call = function(...) local reply = __run(...) ' +
+  'if type(reply) == "table" and reply.err then error(reply) end return reply end}, ' +
+  '{__index = __redis}) local __answer = (function() ';
+const after = '\nend)() if __answer == nil then __answer = false end return {__answer, __log}';
+
+export class Recorder {
+  readonly recordings: Recording[] = [];
+  readonly #server: Server;
+  readonly #sources = new Map<string, Buffer>();
+  readonly #sockets = new Set<Socket>();
+
+  static async start(redisPort: number): Promise<Recorder> {
+    const recorder = new Recorder(redisPort);
+    recorder.#server.listen(0, '127.0.0.1');
+    await once(recorder.#server, 'listening');
+    return recorder;
+  }
+
+  private constructor(redisPort: number) {
+    this.#server = createServer((client) => this.#serve(client, redisPort));
+  }
+
+  get port(): number {
+    const address = this.#server.address();
+    return address !== null && typeof address === 'object' ? address.port : 0;
+  }
+
+  async stop(): Promise<void> {
+    for (const socket of this.#sockets) socket.destroy();
+    this.#server.close();
+    await once(this.#server, 'close');
+  }
+
+  #serve(client: Socket, redisPort: number): void {
+    const redis = connect({ port: redisPort, host: '127.0.0.1' });
+    const requests = new RequestReader(2 ** 29);
+    const connection: Connection = { protocol: 2, readings: [], queued: undefined };
+    let bytes = Buffer.alloc(0);
+    for (const [socket, other] of [
+      [client, redis],
+      [redis, client],
+    ] as const) {
+      this.#sockets.add(socket);
+      socket.on('error', () => {});
+      socket.on('close', () => other.destroy());
+    }
+    client.on('data', (chunk) => {
+      requests.push(Buffer.from(chunk));
+      for (let request = requests.next(); request; request = requests.next()) {
+        if (request instanceof ProtocolError) throw new Error(request.text);
+        redis.write(this.#sent(request, connection));
+      }
+    });
+    redis.on('data', (chunk) => {
+      const { frames, rest } = splitFrames(Buffer.concat([bytes, chunk]));
+      bytes = Buffer.from(rest);
+      for (const frame of frames) {
+        client.write((connection.readings.shift() ?? asItIs)(frame));
+      }
+    });
+  }
+
+  /** The request as the server gets it; the connection learns what to do with the reply. */
+  #sent(request: readonly Buffer[], connection: Connection): Buffer {
+    const [name, first = Buffer.alloc(0), second] = request;
+    const command = `${name}`.toLowerCase();
+    if (command === 'hello') connection.protocol = `${first}` === '3' ? 3 : 2;
+    if (command === 'script' && `${first}`.toLowerCase() === 'load' && second) this.#learn(second);
+    if (command === 'eval') this.#learn(first);
+    const { protocol, readings, queued } = connection;
+    const digest = command === 'eval' ? sha1(first) : command === 'evalsha' ? `${first}` : '';
+    const source = this.#sources.get(digest);
+    const reading: Reading = source
+      ? (reply) => this.#record(source, request, reply, protocol)
+      : asItIs;
+    if (command === 'exec' && queued) readings.push((reply) => eachItem(reply, queued));
+    else readings.push(queued ? asItIs : reading);
+    queued?.push(reading);
+    if (command === 'multi') connection.queued = [];
+    if (command === 'exec' || command === 'discard') connection.queued = undefined;
+    if (source === undefined) return encodeRequest(...request);
+    const logging = Buffer.concat([Buffer.from(before), source, Buffer.from(after)]);
+    return encodeRequest('EVAL', logging, ...request.slice(2));
+  }
+
+  #learn(source: Buffer): void {
+    this.#sources.set(sha1(source), Buffer.from(source));
+  }
+
+  #record(source: Buffer, request: readonly Buffer[], reply: Buffer, protocol: Protocol): Buffer {
+    // An error has ended the script, and the log with it.
+    if (reply[0] !== 0x2a) return reply;
+    const answerEnd = replyEnd(reply, reply.indexOf('\r\n') + 2);
+    const answer = reply.subarray(reply.indexOf('\r\n') + 2, answerEnd);
+    const [log] = decoded(reply, answerEnd);
+    const count = Number(request[2]);
+    this.recordings.push({
+      source,
+      keys: request.slice(3, 3 + count),
+      argv: request.slice(3 + count),
+      calls: (log as [CommandReply[], CommandReply][]).map(([args, answered]) => ({
+        args: args.map(String),
+        reply: answered,
+      })),
+      protocol,
+      answer: answer.toString('latin1'),
+    });
+    return answer;
+  }
+}
+
+/** The replies in an EXEC, each as it is read. */
+function eachItem(reply: Buffer, readings: readonly Reading[]): Buffer {
+  let at = reply.indexOf('\r\n') + 2;
+  const parts = [reply.subarray(0, at)];
+  for (const reading of reply[0] === 0x2a ? readings : []) {
+    const end = replyEnd(reply, at);
+    parts.push(reading(reply.subarray(at, end)));
+    at = end;
+  }
+  return Buffer.concat(parts);
+}
+
+function sha1(source: Buffer): string {
+  return createHash('sha1').update(source).digest('hex');
+}
+
+function replyEnd(bytes: Buffer, from: number): number {
+  return decoded(bytes, from)[1];
+}
+
+/** The reply that begins at `from`, and where it ends. Scripts get those of RESP2, or a null. */
+function decoded(bytes: Buffer, from: number): [reply: CommandReply, end: number] {
+  const lineEnd = bytes.indexOf('\r\n', from);
+  const line = bytes.toString('latin1', from + 1, lineEnd);
+  const next = lineEnd + 2;
+  switch (String.fromCharCode(bytes[from] ?? 0)) {
+    case '+':
+      return [new SimpleString(line), next];
+    case '-':
+      return [new ErrorReply(line), next];
+    case '_':
+      return [null, next];
+    case ':':
+      return [Number(line), next];
+    case '$': {
+      const end = next + Number(line);
+      return line === '-1' ? [null, next] : [bytes.subarray(next, end), end + 2];
+    }
+    default: {
+      const items: CommandReply[] = [];
+      let at = next;
+      for (let count = Number(line); count > 0; count -= 1) {
+        const [item, end] = decoded(bytes, at);
+        items.push(item);
+        at = end;
+      }
+      return [items, at];
+    }
+  }
+}

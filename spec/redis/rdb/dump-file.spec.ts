@@ -1,0 +1,79 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { dumped, dumpedLibraries } from '../../../lib/redis/rdb/dump.ts';
+import {
+  type DumpedKey,
+  DumpFileReader,
+  DumpFileWriter,
+  type DumpPart,
+  isOwnFile,
+} from '../../../lib/redis/rdb/dump-file.ts';
+
+const bytes = fc.uint8Array({ maxLength: 300 }).map((given) => Buffer.from(given));
+const key: fc.Arbitrary<DumpedKey> = fc.record({
+  db: fc.integer({ min: 0, max: 300 }),
+  key: bytes,
+  expireAtMs: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 2 ** 45 })),
+  dump: bytes.map((value) => dumped({ type: 'string', bytes: value })),
+});
+const dataset = fc.array(key, { maxLength: 20 });
+const library = dumpedLibraries([Buffer.from('#!lua name=a\n')]);
+
+function fileOf(keys: readonly DumpedKey[]): Buffer {
+  const writer = new DumpFileWriter();
+  const head = [writer.head('1.2.3', 1e12), writer.libraries(library)];
+  return Buffer.concat([...head, ...keys.map((one) => writer.key(one)), writer.end()]);
+}
+
+function read(file: Buffer, pieceBytes = 100): readonly DumpPart[] {
+  const reader = new DumpFileReader();
+  const parts: DumpPart[] = [];
+  for (let at = 0; at < file.length; at += pieceBytes) {
+    parts.push(...reader.take(file.subarray(at, at + pieceBytes)));
+  }
+  return [...parts, ...reader.finish()];
+}
+
+describe('a file with all data', () => {
+  it('is read as it was written, whatever its pieces', () =>
+    fc.assert(
+      fc.property(dataset, fc.integer({ min: 1, max: 500 }), (keys, pieceBytes) => {
+        expect(read(fileOf(keys), pieceBytes)).to.deep.equal([{ library }, ...keys]);
+      }),
+      { seed: 1 },
+    ));
+
+  it('is refused if any byte is damaged or missing', () =>
+    fc.assert(
+      fc.property(dataset, fc.nat(), fc.integer({ min: 1, max: 255 }), (keys, at, by) => {
+        const file = fileOf(keys);
+        const place = at % file.length;
+        expect(() => read(file.subarray(0, place)), 'cut off').to.throw(CodecError);
+        file[place] = (file[place] as number) ^ by;
+        expect(() => read(file), 'damaged').to.throw(CodecError);
+      }),
+      { seed: 1 },
+    ));
+
+  it('is read from the latest Redis and Valkey, and refused from later ones', () => {
+    const beginning = (head: string): (() => readonly DumpPart[]) => {
+      const file = fileOf([]);
+      file.write(head, 'latin1');
+      return () => read(Buffer.concat([file.subarray(0, -8), Buffer.alloc(8)]));
+    };
+    for (const head of ['REDIS0014', 'VALKEY080']) {
+      expect(beginning(head)(), head).to.deep.equal([{ library }]);
+    }
+    for (const head of ['REDIS0079', 'VALKEY999']) {
+      expect(beginning(head), head).to.throw(CodecError, 'which is not known here');
+    }
+    expect(beginning('VALKYRIES')).to.throw(CodecError, 'no dump');
+  });
+
+  it('says whether this server wrote it', () => {
+    expect(isOwnFile(fileOf([]))).to.equal(true);
+    expect(isOwnFile(Buffer.from('REDIS0010\xfa\x09redis-ver\x057.0.0', 'latin1'))).to.equal(false);
+    expect(isOwnFile(Buffer.from('REDIS'))).to.equal(false);
+  });
+});

@@ -1,0 +1,173 @@
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { PeerError } from '../../../lib/cluster/transport/transport.ts';
+import { plainSibling, putCoveringAll, siblingKind } from '../../../lib/model/causal/record.ts';
+import { SlotSet, slotSetBytes } from '../../../lib/model/ring/slot-set.ts';
+import { Owners } from '../../../lib/replication/antientropy/owners.ts';
+import { syncKinds } from '../../../lib/replication/antientropy/peer-kinds.ts';
+import { Reaper } from '../../../lib/replication/antientropy/reaper.ts';
+import type { ReaperPorts } from '../../../lib/replication/antientropy/reaper-ports.ts';
+import { ReaperService } from '../../../lib/replication/antientropy/reaper-service.ts';
+import { decodeCondemned } from '../../../lib/replication/antientropy/reaping-messages.ts';
+import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
+
+const waitMs = 90_000;
+/** The longest pause between two slices of background work. */
+const pauseMs = 100;
+
+interface Reaping {
+  readonly rig: ReplicaRig;
+  readonly service: ReaperService;
+  readonly fail: Set<number>;
+  /** What the other owner was told to forget, in that order. */
+  readonly forgotten: Buffer[];
+}
+
+/** As many keys that were deleted. */
+async function reaping(deadCount: number): Promise<Reaping> {
+  const rig = await ReplicaRig.started(1);
+  const writes = Array.from({ length: deadCount }, (_, index) =>
+    rig.replica.mutate(placeOf(`gone:${index}`), (current) => {
+      const sibling = {
+        ...plainSibling(current.issue(current.vv), emptyBytes),
+        kind: siblingKind.tombstone,
+      };
+      return { record: putCoveringAll(current, sibling), result: undefined };
+    }),
+  );
+  await rig.run(Promise.all(writes));
+  return reapingOf(rig, []);
+}
+
+/**
+ * This node is the first owner of everything, and the other owner agrees to all. `hinted`: there
+ * are hints for these.
+ */
+function reapingOf(rig: ReplicaRig, hinted: readonly Place[]): Reaping {
+  const strays = SlotSet.of(hinted.map(({ slot }) => ({ start: slot, end: slot }))).bytes;
+  const timers = rig.time.timers();
+  let turn = Promise.resolve();
+  const fail = new Set<number>();
+  const forgotten: Buffer[] = [];
+  const forget = (body: Buffer): Buffer => {
+    const { entries } = decodeCondemned(Buffer.from(body));
+    forgotten.push(...entries.map(({ place }) => place.storageKey));
+    return emptyBytes;
+  };
+  const answers = new Map<number, (body: Buffer) => Buffer>([
+    [syncKinds.confirm, (body: Buffer) => Buffer.alloc(decodeCondemned(body).entries.length, 1)],
+    [syncKinds.forget, forget],
+    [syncKinds.stillness, () => Buffer.alloc(slotSetBytes)],
+    [syncKinds.strays, () => strays],
+  ]);
+  const ports = {
+    system: rig.time.system(() => true),
+    transport: {
+      handle: () => {},
+      call: async (_: string, kind: number, body: Buffer) => {
+        if (fail.delete(kind)) throw new PeerError('timeout', 'no answer');
+        return answers.get(kind)?.(body);
+      },
+    },
+    background: {
+      slice: () => {
+        turn = turn.then(() => new Promise((begin) => void timers.after(pauseMs, begin)));
+        return turn;
+      },
+    },
+    ...{ store: rig.store, replica: rig.replica, trees: rig.trees, waitMs, refuse: () => {} },
+    ring: {
+      ...{ self: 'a', version: 1, holders: ['a', 'b'], isAtRest: true, isWhole: true },
+      ...{ canTrim: true, canTellStrays: true, ownersOf: () => ['a', 'b'] },
+    },
+    noisySlots: async () => Buffer.alloc(slotSetBytes),
+    isEmpty: (place: Place) => !rig.replica.rows.mayHoldElements(place),
+  } as unknown as ReaperPorts;
+  const service = new ReaperService(ports);
+  new Reaper(ports, service, new Owners(ports, service)).start();
+  return { rig, service, fail, forgotten };
+}
+
+describe('forgetting by agreement', () => {
+  it('keeps pace with what dies, however seldom it gets a turn', async () => {
+    const { rig, service } = await reaping(6000);
+    await rig.time.advance(waitMs + 12_000);
+    expect(service.reaped).to.equal(6000);
+  });
+
+  it('goes through the storage once for all records that are due', async () => {
+    const { rig, forgotten } = await reaping(6000);
+    await rig.time.advance(waitMs + 12_000);
+    expect(forgotten.length).to.equal(6000);
+    expect(forgotten.toSorted(Buffer.compare)).to.deep.equal(forgotten);
+  });
+
+  it('goes on with other records when an owner has not answered', async () => {
+    const { rig, service, fail } = await reaping(3000);
+    await rig.time.advance(waitMs - 5000);
+    fail.add(syncKinds.forget);
+    await rig.time.advance(25_000);
+    expect(fail.size).to.equal(0);
+    expect(service.reaped).to.equal(3000);
+  });
+
+  it('keeps a key of which an element has come since all owners agreed', async () => {
+    const { rig, service } = await reaping(3);
+    await rig.time.advance(waitMs - 5000);
+    const late = placeOfElement(placeOf('gone:1'), 'hash', Buffer.from('late'));
+    const dot = { actor: 8, stamp: 5 };
+    const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('any'))] };
+    await rig.run(rig.replica.absorb(late, record));
+    await rig.time.advance(25_000);
+    expect(service.reaped).to.equal(2);
+  });
+
+  it('needs no time for a value that was the first of its key and has expired', async () => {
+    const rig = await ReplicaRig.started(1);
+    const expireAtMs = Math.floor(rig.time.wallMs) + 1000;
+    const [first, second, hinted] = [placeOf('first'), placeOf('second'), placeOf('hinted')];
+    const set = (place: Place, atMs = expireAtMs): PromiseLike<unknown> =>
+      rig.run(rig.replica.mutate(place, setting('x', atMs)));
+    await Promise.all([set(first), set(hinted), set(second, 0)]);
+    // An older message may still bring the value that never expires.
+    await set(second);
+    const { service, forgotten } = reapingOf(rig, [hinted]);
+    const sweeper = new Sweeper(
+      rig.replica,
+      rig.store,
+      rig.time.system(() => true),
+      {
+        databases: 1,
+        isAlone: () => false,
+      },
+    );
+    sweeper.start(rig.replica.flushed);
+    await rig.time.advance(15_000);
+    expect(forgotten).to.deep.equal([first.storageKey]);
+    expect(service.reaped).to.equal(1);
+    await rig.time.advance(waitMs);
+    expect(service.reaped).to.equal(3);
+    await rig.run(sweeper.stop());
+  });
+
+  it('does not wait for idle moments once more records are dead than alive', async () => {
+    const time = new VirtualTime(1);
+    const forgets = async (dead: number, records: number): Promise<boolean> => {
+      const busy = { slice: () => new Promise<void>(() => undefined) };
+      const store = { tally: () => dead / 2, records };
+      const ports = { system: time.system(), background: busy, store };
+      let isDone = false;
+      void new ReaperService(ports as unknown as ReaperPorts).forget([]).then(() => {
+        isDone = true;
+      });
+      await time.advance(1000);
+      return isDone;
+    };
+    expect(await forgets(50_000, 90_000)).to.equal(true);
+    expect(await forgets(50_000, 110_000)).to.equal(false);
+    expect(await forgets(5000, 5000)).to.equal(false);
+  });
+});

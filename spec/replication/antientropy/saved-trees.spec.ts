@@ -1,0 +1,38 @@
+import { expect } from 'chai';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
+import { restoreTrees, saveTrees } from '../../../lib/replication/antientropy/saved-trees.ts';
+import { bodyStart, seal } from '../../../lib/storage/engine/row.ts';
+import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
+import { silentLog } from '../../support/logs.ts';
+
+const { crc32 } = realSystem(silentLog).hashes;
+
+describe('the hash trees of a clean stop', () => {
+  for (const [version, mayHoldCrates, areTaken] of [
+    [2, true, true],
+    [1, false, true],
+    [1, true, false],
+    [3, false, false],
+  ] as const) {
+    const what = `of version ${version} ${mayHoldCrates ? 'with' : 'without'} crates`;
+    it(`${what} are ${areTaken ? 'taken over' : 'made anew'}`, async () => {
+      const rig = await ReplicaRig.started(1);
+      await rig.run(rig.replica.mutate(placeOf('key'), setting('value')));
+      while (!rig.trees.complete) await rig.time.advance(50);
+      const { files } = rig.disk;
+      const shelf = { files, crc32, log: silentLog };
+      await rig.run(saveTrees(shelf, rig.trees, rig.store.sums));
+      const row = Buffer.from((await rig.run(files.read('hash-trees'))) ?? []);
+      row[bodyStart] = version;
+      seal(Buffer.from('hash-trees'), row, crc32);
+      await rig.run(files.write('hash-trees', row, false));
+      const trees = new HashTrees();
+      trees.begin(Buffer.alloc(16), true);
+      await rig.run(restoreTrees(shelf, trees, rig.store.sums, mayHoldCrates));
+      expect(trees.complete).to.equal(areTaken);
+      if (areTaken) expect(trees.leaves).to.deep.equal(rig.trees.leaves);
+      await rig.end();
+    });
+  }
+});

@@ -1,0 +1,58 @@
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/later.ts';
+import { Schedule } from '../../../lib/replication/antientropy/schedule.ts';
+import { encodeDiffering } from '../../../lib/replication/antientropy/sync-messages.ts';
+import type { SyncPorts } from '../../../lib/replication/antientropy/sync-ports.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+const answerMs = 1000;
+
+/** One co-owner that holds the same, and takes a second to say so. */
+function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: number[] } {
+  const time = new VirtualTime(1);
+  const askedAtMs: number[] = [];
+  const ports = {
+    system: time.system(),
+    transport: {
+      handle: () => {},
+      call: () => {
+        askedAtMs.push(time.nowMs);
+        const answer = new Deferred<Buffer>();
+        time.timers().after(answerMs, () => answer.settle(encodeDiffering([])));
+        return answer;
+      },
+    },
+    background: { slice: () => Promise.resolve() },
+    trees: { complete: true, root: () => ({ low: 0, high: 0 }) },
+    counts: { exchanges: 0, recordsSent: 0, recordsRepaired: 0 },
+    ring: { version: 1, partitions: 64, coOwners: ['b'], sharedWith: () => [0], isUp: () => true },
+  };
+  new Schedule(ports as unknown as SyncPorts, {
+    mayBeOld: () => false,
+    troubles,
+    damage: { count: 0, mendedCount: 0 },
+  }).start();
+  return { time, askedAtMs };
+}
+
+describe('the schedule of comparisons', () => {
+  it('is one a minute while nothing happens', async () => {
+    const { time, askedAtMs } = scheduleWith(() => 0);
+    await time.advance(200_000);
+    expect(askedAtMs).to.have.lengthOf(4);
+  });
+
+  it('has another one at once after a trouble, also after one during a comparison', async () => {
+    let troubles = 0;
+    const { time, askedAtMs } = scheduleWith(() => troubles);
+    await time.advance(30_000);
+    troubles += 1;
+    await time.advance(answerMs / 2);
+    expect(askedAtMs).to.have.lengthOf(2);
+    troubles += 1;
+    await time.advance(2 * answerMs);
+    expect(askedAtMs).to.have.lengthOf(3);
+    await time.advance(30_000);
+    expect(askedAtMs).to.have.lengthOf(3);
+  });
+});

@@ -1,0 +1,89 @@
+import { expect } from 'chai';
+import { isLater, type Later } from '../../../lib/base/later.ts';
+import type { Session } from '../../../lib/commands/session.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { SimNode } from '../../sim/sim-node.ts';
+import { plain } from '../../support/fake-ports.ts';
+
+/** Hands the request over and uses its buffers again at once, as the server does a turn later. */
+function execute(node: SimNode, session: Session, ...words: readonly string[]): Later<Reply> {
+  const args = words.map((word) => Buffer.from(word));
+  const answer = node.execute(session, args);
+  for (const arg of args) arg.fill('#');
+  return answer;
+}
+
+describe('borrowed bytes', () => {
+  it('are copied wherever they are used after the turn of the call', async () => {
+    for (let seed = 1; seed <= 12; seed += 1) {
+      // The simulated disk answers some reads at once and some later; the seed says which.
+      const node = await new SimNode(seed).start();
+      for (const key of ['plain', 'appended', 'put', 'read']) await node.run('SET', key, 'old');
+      node.crash('process');
+      await node.start();
+
+      const batch = node.session();
+      const answers = [
+        execute(node, node.session(), 'SET', 'plain', 'new'),
+        execute(node, node.session(), 'APPEND', 'appended', '+new'),
+        execute(node, node.session(), 'DYN.PUT', 'put', '', 'new'),
+        execute(node, node.session(), 'GET', 'read'),
+        execute(node, batch, 'MULTI'),
+        execute(node, batch, 'SET', 'in-batch', 'new'),
+        execute(node, batch, 'EXEC'),
+        // The batch holds the gate until it has read: these wait before it.
+        execute(node, node.session(), 'SET', 'behind', 'new'),
+        execute(node, node.session(), 'DYN.PUT', 'put behind', '', 'new'),
+        execute(node, node.session(), 'GET', 'read'),
+      ];
+      await node.time.run(Promise.all(answers.filter(isLater)));
+      expect(String(await answers.at(-1))).to.equal('old');
+
+      const keys = ['plain', 'appended', 'put', 'in-batch', 'behind', 'put behind'];
+      const expected = ['new', 'old+new', 'new', 'new', 'new', 'new'];
+      expect(await node.run('MGET', ...keys), `seed ${seed}`).to.deep.equal(expected);
+    }
+  });
+
+  it('are copied for an answer that names them', async () => {
+    const node = await new SimNode(1).start();
+    await node.run('RPUSH', 'list', 'item');
+    await node.run('ZADD', 'scores', 1, 'member');
+    await node.run('XADD', 'stream', '1-1', 'n', '1');
+    await node.run('XGROUP', 'CREATE', 'stream', 'g', 0);
+    const answers = [
+      execute(node, node.session(), 'LMPOP', '1', 'list', 'LEFT'),
+      execute(node, node.session(), 'ZMPOP', '1', 'scores', 'MIN'),
+      execute(node, node.session(), 'XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'stream', '>'),
+    ];
+    const replies = answers.map(async (answer) => plain(await node.time.run(answer)));
+    expect(await Promise.all(replies)).to.deep.equal([
+      ['list', ['item']],
+      ['scores', [['member', { value: 1 }]]],
+      [['stream', [['1-1', ['n', '1']]]]],
+    ]);
+  });
+});
+
+describe('values that are here at once', () => {
+  it('stay what they were in the reply of a batch or of MGET, whatever is written next', async () => {
+    const node = await new SimNode(1).start();
+    const session = node.session();
+    await node.run('SET', 'a', 'old value');
+    await node.run('SET', 'b', 'old value');
+    await node.time.run(node.begin(session, 'MULTI'));
+    for (const words of [
+      ['GET', 'a'],
+      ['GETRANGE', 'a', 0, 2],
+      ['MGET', 'a', 'b'],
+      // Of the same length, it lies where the old one lay.
+      ['SET', 'a', 'new value'],
+    ]) {
+      await node.time.run(node.begin(session, ...words));
+    }
+    const answers = await node.time.run(node.begin(session, 'EXEC'));
+    expect(await node.run('GET', 'a')).to.equal('new value');
+    const expected = ['old value', 'old', ['old value', 'old value'], '+OK'];
+    expect(answers).to.deep.equal(expected);
+  });
+});

@@ -1,0 +1,57 @@
+import { expect } from 'chai';
+import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+describe('a delay line', () => {
+  const delayMs = 50;
+  let time: VirtualTime;
+  let line: DelayLine;
+  let over: string[];
+
+  beforeEach(() => {
+    time = new VirtualTime(1);
+    line = new DelayLine(
+      time.system(() => true),
+      () => delayMs,
+    );
+    over = [];
+  });
+
+  const add = (name: string) => line.add({ waited: () => over.push(name) });
+
+  it('ends waits in their order, none before its time', async () => {
+    add('a');
+    await time.advance(20);
+    add('b');
+    await time.advance(25);
+    expect(over).to.deep.equal([]);
+    await time.advance(15);
+    expect(over).to.deep.equal(['a']);
+    await time.advance(25);
+    expect(over).to.deep.equal(['a', 'b']);
+  });
+
+  it('forgets a cancelled wait, first, last or between, however often it is cancelled', async () => {
+    const waits = ['a', 'b', 'c', 'd', 'e'].map(add);
+    for (const at of [0, 2, 4, 2]) waits[at]?.cancel();
+    add('f');
+    await time.advance(100);
+    expect(over).to.deep.equal(['b', 'd', 'f']);
+    waits[1]?.cancel();
+    add('g');
+    await time.advance(100);
+    expect(over).to.deep.equal(['b', 'd', 'f', 'g']);
+  });
+
+  it('can be asked for another wait when one is over', async () => {
+    const whose = {
+      waited: () => {
+        over.push('again');
+        if (over.length < 3) line.add(whose);
+      },
+    };
+    line.add(whose);
+    await time.advance(500);
+    expect(over).to.have.length(3);
+  });
+});

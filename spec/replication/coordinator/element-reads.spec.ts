@@ -1,0 +1,123 @@
+import { expect } from 'chai';
+import { Deferred, nothing, tell } from '../../../lib/base/later.ts';
+import { PeerError, type Transport } from '../../../lib/cluster/transport/transport.ts';
+import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
+import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
+import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { placeOf } from '../../storage/replica/replica-rig.ts';
+import { idOf, SmallWorld } from './small-world.ts';
+
+function elementsOf(head: Place, count: number): { place: Place; record: Record }[] {
+  return Array.from({ length: count }, (_, n) => {
+    const dot = { actor: 1, stamp: n + 1 };
+    const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(400))] };
+    return { place: placeOfElement(head, 'set', Buffer.from(`${n}`)), record };
+  });
+}
+
+describe('the elements of a key that another owner holds', () => {
+  it('are read once, by page, however many ask meanwhile', async () => {
+    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
+    const head = placeOf('large');
+    const elements = elementsOf(head, 3000);
+    const { replica } = world.node('b').parts;
+    await world.time.run(Promise.resolve(replica.drafts.absorb(elements, nothing, idOf('a'))));
+    const { parts } = world.node('a');
+    const reads = new ElementReads(parts);
+    const asked = (): number =>
+      world.handled.filter(([, , kind]) => kind === peerKinds.elements).length;
+
+    const answers: Promise<boolean>[] = [];
+    for (let count = 0; count < 10; count += 1) {
+      answers.push(Promise.resolve(reads.confirm(head, 2)));
+      await world.time.advance(3);
+    }
+    const areSame = await world.time.run(Promise.all(answers));
+    expect(areSame, 'there was news, and the key itself is unread').to.not.include(true);
+    const pages = 3;
+    expect(asked()).to.be.at.most(2 * pages + answers.length);
+
+    const before = asked();
+    reads.hasRead(head);
+    expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(true);
+    expect(asked()).to.equal(before + 1);
+    const last = await world.time.run(
+      Promise.resolve(parts.replica.readRecord(elements.at(-1)?.place ?? head)),
+    );
+    expect(last.vv).to.deep.equal(elements.at(-1)?.record.vv);
+    await world.end();
+  });
+
+  it('are read to the end while some of them change there, and those are told the next time', async () => {
+    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
+    const head = placeOf('large');
+    const elements = elementsOf(head, 3000);
+    const { drafts } = world.node('b').parts.replica;
+    const absorb = (of: typeof elements) => drafts.absorb(of, nothing, idOf('c'));
+    await world.time.run(Promise.resolve(absorb(elements)));
+    const { parts } = world.node('a');
+    const reads = new ElementReads(parts);
+
+    let isRead = false;
+    Promise.resolve(reads.confirm(head, 2)).then(() => {
+      isRead = true;
+    }, nothing);
+    let changed = elements.slice(0, 0);
+    for (let stamp = 10_000; !isRead && stamp < 10_200; stamp += 1) {
+      changed = elements.slice(0, 1).map(({ place, record }) => {
+        const dot = { actor: 1, stamp };
+        return {
+          place,
+          record: { ...record, vv: [dot], siblings: [plainSibling(dot, Buffer.from('new'))] },
+        };
+      });
+      await world.time.run(Promise.resolve(absorb(changed)));
+      await world.time.advance(1);
+    }
+    expect(isRead).to.equal(true);
+    expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(false);
+    const [last] = changed;
+    const held = await world.time.run(
+      Promise.resolve(parts.replica.readRecord(last?.place ?? head)),
+    );
+    expect(held.vv).to.deep.equal(last?.record.vv);
+    await world.end();
+  });
+
+  it('are not read if both hold the same in its slot', async () => {
+    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
+    const head = placeOf('large');
+    const elements = elementsOf(head, 3000);
+    for (const name of ['a', 'b']) {
+      const { drafts } = world.node(name).parts.replica;
+      await world.time.run(Promise.resolve(drafts.absorb(elements, nothing, idOf('a'))));
+    }
+    const reads = new ElementReads(world.node('a').parts);
+    await world.time.run(Promise.resolve(reads.confirm(head, 2)));
+    const asked = world.handled.filter(([, , kind]) => kind === peerKinds.elements);
+    expect(asked).to.have.length(1);
+    await world.end();
+  });
+
+  it('are not waited for once no more owners can answer', async () => {
+    const world = await SmallWorld.of(3, 'abc');
+    const { parts } = world.node('a');
+    const timers = world.time.timers();
+    const call: Transport['call'] = (peer, ...request) => {
+      const answer = new Deferred<Buffer>();
+      if (peer === idOf('b')) answer.fail(new PeerError('lost'));
+      else timers.after(500, () => tell(parts.transport.call(peer, ...request), answer));
+      return answer;
+    };
+    const reads = new ElementReads({ ...parts, transport: { ...parts.transport, call } });
+    let answer = 'none';
+    const note = (outcome: unknown): void => {
+      answer = String(outcome);
+    };
+    Promise.resolve(reads.confirm(placeOf('large'), 3)).then(note, note);
+    await world.time.advance(5000);
+    expect(answer).to.match(/need 3 replicas, 2 reachable/);
+    await world.end();
+  });
+});

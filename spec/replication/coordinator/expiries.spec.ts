@@ -1,0 +1,50 @@
+/** When clients are told that a value has expired. */
+import { expect } from 'chai';
+import { Expiries } from '../../../lib/replication/coordinator/common/expiries.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+const spreadMs = 5;
+
+describe('an expiry', () => {
+  let time: ManualTime;
+  let expiries: Expiries;
+
+  beforeEach(() => {
+    time = new ManualTime();
+    expiries = new Expiries(time.system(), () => spreadMs);
+  });
+
+  const valueFor = (ms: number) => ({
+    bytes: Buffer.from('x'),
+    expireAtMs: ms === 0 ? 0 : time.wallMs() + ms,
+  });
+
+  it('is told once the clocks of all members have passed it', async () => {
+    const value = valueFor(-1);
+    const told: unknown[] = [];
+    expect(value.expireAtMs).to.be.above(expiries.latest.wallMs());
+    void Promise.resolve(expiries.told(value)).then((shown) => told.push(shown));
+    await time.advance(spreadMs - 2);
+    expect(told).to.deep.equal([]);
+    await time.advance(1);
+    expect(told).to.deep.equal([undefined]);
+    expect(value.expireAtMs).to.be.at.most(expiries.latest.wallMs());
+  });
+
+  it('keeps no answer waiting that shows a value, or none', () => {
+    for (const value of [valueFor(0), valueFor(1), undefined]) {
+      expect(expiries.told(value)).to.equal(value);
+    }
+  });
+
+  it('gives those who decide on several values a moment in which none is in doubt', async () => {
+    expect(expiries.settled([valueFor(0), valueFor(1), valueFor(-spreadMs)])).to.equal(
+      time.wallMs(),
+    );
+    const values = [valueFor(-3), valueFor(3)];
+    const moment = Promise.resolve(expiries.settled(values));
+    await time.advance(20);
+    // The first is over for all after 2 ms; the second has 1 ms to go then.
+    expect(await moment).to.equal((values[1]?.expireAtMs ?? 0) - 1);
+  });
+});

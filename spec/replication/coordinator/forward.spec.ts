@@ -1,0 +1,169 @@
+/** Where a write goes that another node has to decide. */
+import { expect } from 'chai';
+import { wireText } from '../../../lib/base/error-codes.ts';
+import { NotCoordinator } from '../../../lib/base/errors.ts';
+import { Deferred } from '../../../lib/base/later.ts';
+import {
+  PeerError,
+  type PeerId,
+  type Transport,
+} from '../../../lib/cluster/transport/transport.ts';
+import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
+import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
+import { BundledForwards } from '../../../lib/replication/coordinator/writes/bundled-forwards.ts';
+import { forward, HandedOver } from '../../../lib/replication/coordinator/writes/forward.ts';
+import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
+import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
+import { placeOf } from '../../storage/replica/replica-rig.ts';
+import { idOf, SmallWorld } from './small-world.ts';
+
+describe('a forwarded write', () => {
+  for (const [what, isWaiting] of [
+    ['goes to the next owner if the first one refuses it', false],
+    ['begins anew if the next owner takes over, which waits for all that was begun before', true],
+  ] as const) {
+    it(what, async () => {
+      const world = await SmallWorld.of(1, 'abc');
+      const { parts } = world.node('a');
+      const asked: PeerId[] = [];
+      const call: Transport['call'] = (peer) => {
+        const answer = new Deferred<Buffer>();
+        asked.push(peer);
+        if (peer === idOf('b')) answer.fail(new PeerError('refused', 'CLUSTERDOWN too few'));
+        else answer.settle(Buffer.from('done'));
+        return answer;
+      };
+      const changed = {
+        ...parts,
+        transport: { ...parts.transport, call },
+        terms: { ...parts.terms, awaits: () => isWaiting },
+      };
+      const update = { kind: 'increment', by: 1n } as const;
+      const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
+        routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
+        needs: { w: 2, r: 2 },
+        repeatable: false,
+        mayBeginAnew: true,
+        sinceMs: parts.system.clock.monotonicMs(),
+        what: { op: 'update', update, context: undefined },
+        decode: String,
+        here: () => 'here',
+      });
+      let outcome: unknown;
+      const note = (one: unknown): void => {
+        outcome = one;
+      };
+      answer.listen(note, note);
+      if (isWaiting) expect(outcome).to.be.instanceOf(HandedOver);
+      else expect(outcome).to.equal('done');
+      expect(asked).to.deep.equal(isWaiting ? [idOf('b')] : [idOf('b'), idOf('c')]);
+      await world.end();
+    });
+  }
+
+  it('goes to no other owner if its own node has stood still since it came', async () => {
+    const world = await SmallWorld.of(1, 'abc');
+    const { parts } = world.node('a');
+    const first = new Deferred<Buffer>();
+    const asked: PeerId[] = [];
+    const call: Transport['call'] = (peer) => {
+      asked.push(peer);
+      return asked.length === 1 ? first : new Deferred();
+    };
+    let hasStoodStill = false;
+    const succession = { ...parts.succession, stoodStillSince: () => hasStoodStill };
+    const changed = { ...parts, succession, transport: { ...parts.transport, call } };
+    const update = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
+    const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
+      routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
+      needs: { w: 2, r: 2 },
+      repeatable: true,
+      mayBeginAnew: true,
+      sinceMs: parts.system.clock.monotonicMs(),
+      what: { op: 'update', update, context: undefined },
+      decode: String,
+      here: () => 'here',
+    });
+    hasStoodStill = true;
+    world.down.add(idOf('b'));
+    first.fail(new PeerError('lost'));
+    const [outcome] = await Promise.allSettled([answer]);
+    expect(outcome)
+      .to.have.nested.property('reason.message')
+      .that.matches(/^UNCERTAIN/);
+    expect(asked).to.deep.equal([idOf('b')]);
+    await world.end();
+  });
+
+  it('stays uncertain once it was sent, though the coordinator refuses it the next time', async () => {
+    const world = await SmallWorld.of(1, 'abc');
+    const { parts, operations } = world.node('a');
+    let sent = 0;
+    const call: Transport['call'] = () => {
+      const answer = new Deferred<Buffer>();
+      sent += 1;
+      answer.fail(
+        sent === 1 ? new PeerError('lost') : new PeerError('refused', wireText.notCoordinator),
+      );
+      return answer;
+    };
+    // This node stands still as well, and does not coordinate before the time is over.
+    Object.defineProperty(parts.succession, 'isChanging', { get: () => sent > 1 });
+    const changed = { ...parts, transport: { ...parts.transport, call } };
+    const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
+      isBatched: false,
+    });
+    const elsewhere = ['k0', 'k1', 'k2', 'k3'].find((key) => {
+      const { slot } = parts.locator.locate(0, Buffer.from(key));
+      return parts.ring.coordinatorOf(slot) !== parts.ring.self;
+    });
+    // Too long to share a message with others.
+    const set = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
+    const write = async (): Promise<unknown> => here.update(0, Buffer.from(elsewhere ?? ''), set);
+    const [outcome] = await world.time.run(Promise.allSettled([write()]));
+    expect(sent).to.be.above(1);
+    expect(outcome)
+      .to.have.nested.property('reason.message')
+      .that.matches(/^UNCERTAIN/);
+    await world.end();
+  });
+
+  for (const [does, stateOf] of [
+    ['hands over', (hasHandedOver: boolean) => ({ isServing: !hasHandedOver, hasCeased: false })],
+    ['stands still', (hasCeased: boolean) => ({ isServing: true, hasCeased })],
+  ] as const) {
+    it(`is refused if its coordinator ${does} while a transaction holds the key`, async () => {
+      const world = await SmallWorld.of(1, 'abc');
+      const { parts, operations } = world.node('a');
+      const place = placeOf('k');
+      let isLater = false;
+      const succession: typeof parts.succession = {
+        ...parts.succession,
+        get isServing() {
+          return stateOf(isLater).isServing;
+        },
+        hasCeasedSince: () => stateOf(isLater).hasCeased,
+        run: (operation) => {
+          if (!stateOf(isLater).isServing) throw new NotCoordinator();
+          return operation();
+        },
+      };
+      const gates = new Gates();
+      const service = new ForwardService({ ...parts, succession }, operations, gates);
+      const transaction = new Deferred<void>();
+      const held = gates.hold([place.slot], () => transaction);
+      const update = { kind: 'set', bytes: Buffer.from('old'), expireAtMs: 0 } as const;
+      const head = { place, layout: parts.ring.oldest, flushStamp: 0 };
+      const options = { timeoutMs: 400, w: 2, r: 2 };
+      const body = encodeForward(head, options, { op: 'update', update, context: undefined });
+      const request = { from: idOf('b'), fromHost: 'b', ageMs: 0, body };
+      const answer = Promise.resolve(service.execute(request));
+      isLater = true;
+      transaction.settle();
+      const [outcome] = await world.time.run(Promise.allSettled([answer, held]));
+      expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
+      await world.end();
+    });
+  }
+});

@@ -1,0 +1,195 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { ByteWriter } from '../../../lib/base/byte-writer.ts';
+import { StoreError } from '../../../lib/base/errors.ts';
+import { decodeRecord, encodeRecord } from '../../../lib/model/causal/record-codec.ts';
+import { slotCount } from '../../../lib/model/ring/slots.ts';
+import type { Head } from '../../../lib/replication/coordinator/common/heads.ts';
+import {
+  addReplicate,
+  decodeHeld,
+  decodeHint,
+  decodeReplicate,
+  decodeReplicateAll,
+  encodeHeld,
+  encodeHint,
+  encodeReplicate,
+} from '../../../lib/replication/coordinator/common/replicate-messages.ts';
+import {
+  decodeRead,
+  decodeReadAnswer,
+  encodeRead,
+  encodeReadAnswer,
+  versionOf,
+} from '../../../lib/replication/coordinator/reads/read-messages.ts';
+import { decodeFlush } from '../../../lib/replication/coordinator/ring-flush.ts';
+import {
+  decodeForward,
+  decodeUpdateResult,
+  encodeForward,
+  encodeUpdateResult,
+  type Forwarded,
+  restamped,
+} from '../../../lib/replication/coordinator/writes/forward-messages.ts';
+import { dataKey } from '../../../lib/storage/engine/keys.ts';
+import { Locator, placeOfStorageKey } from '../../../lib/storage/records/place.ts';
+import { anyRecord, anyStamp, anyVector } from '../../model/causal/arbitraries.ts';
+
+const locator = new Locator(Buffer.alloc(32, 7));
+const anyBytes = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
+const anyPlace = fc.tuple(fc.nat(15), anyBytes).map(([db, key]) => locator.locate(db, key));
+const anyLayout = fc.integer({ min: 1, max: 2 ** 31 });
+const anyHead = fc.record({
+  place: anyPlace,
+  layout: anyLayout,
+  flushStamp: anyStamp,
+});
+const anyExpiry = fc.integer({ min: 0, max: 2 ** 45 });
+
+function headText({ place, layout, flushStamp }: Head) {
+  return [place.storageKey.toString('hex'), layout, flushStamp];
+}
+
+describe('peer messages', () => {
+  it('carry records with their place, the layout they go by and the flush stamp', () => {
+    fc.assert(
+      fc.property(anyHead, fc.nat(3), anyRecord, (head, flags, record) => {
+        const got = decodeReplicate(encodeReplicate(head, flags, record));
+        expect(headText(got)).to.deep.equal(headText(head));
+        const sent = decodeRecord(got.bytes);
+        expect([got.flags, sent]).to.deep.equal([flags, record]);
+        const target = Buffer.alloc(20, 3);
+        const hint = decodeHint(encodeHint(head, target, record));
+        expect([hint.target, hint.record]).to.deep.equal([target, record]);
+        expect(headText(hint)).to.deep.equal(headText(head));
+        expect(decodeHeld(encodeHeld(record))).to.deep.equal(record);
+        expect(decodeHeld(encodeHeld(undefined))).to.equal(undefined);
+      }),
+    );
+  });
+
+  it('carry a write among others as if it were alone', () => {
+    const anyWrite = fc.record({ head: anyHead, flags: fc.nat(3), record: anyRecord });
+    fc.assert(
+      fc.property(fc.array(anyWrite, { maxLength: 5 }), (writes) => {
+        const body = new ByteWriter(16);
+        for (const { head, flags, record } of writes) {
+          addReplicate(body, head, flags, encodeRecord(record));
+        }
+        const alone = writes.map(({ head, flags, record }) => encodeReplicate(head, flags, record));
+        expect(decodeReplicateAll(body.done())).to.deep.equal(alone.map(decodeReplicate));
+      }),
+    );
+  });
+
+  it('carry reads and each kind of answer', () => {
+    fc.assert(
+      fc.property(anyHead, anyBytes, anyRecord, (head, version, record) => {
+        const got = decodeRead(encodeRead(head, 'compare', version));
+        expect([got.mode, got.version]).to.deep.equal(['compare', version]);
+        expect(headText(got)).to.deep.equal(headText(head));
+        const answers = [
+          { kind: 'nothing' },
+          { kind: 'same' },
+          { kind: 'version', version },
+          { kind: 'large', version, recordBytes: 123_456_789 },
+          { kind: 'record', record },
+        ] as const;
+        for (const answer of answers) {
+          expect(decodeReadAnswer(encodeReadAnswer(answer))).to.deep.equal(answer);
+        }
+      }),
+    );
+  });
+
+  it('carry writes to their coordinator, by the layout of now, and results back', () => {
+    const anyForwarded: fc.Arbitrary<Forwarded> = fc.oneof(
+      fc.record({
+        op: fc.constant('update' as const),
+        update: fc.record({ kind: fc.constant('append' as const), bytes: anyBytes }),
+        context: fc.option(anyVector, { nil: undefined }),
+      }),
+      fc
+        .tuple(anyVector, anyExpiry, fc.option(anyBytes, { nil: undefined }))
+        .map(([context, expireAtMs, value]) => ({
+          op: 'put' as const,
+          request: {
+            context,
+            value,
+            expireAtMs: value === undefined ? 0 : expireAtMs,
+            w: 2,
+          },
+        })),
+    );
+    fc.assert(
+      fc.property(anyHead, anyLayout, anyForwarded, (head, layout, what) => {
+        const options = { timeoutMs: 450, w: 2, r: 3 };
+        const got = decodeForward(encodeForward(head, options, what));
+        expect([got.options, got.what]).to.deep.equal([options, what]);
+        expect(headText(got)).to.deep.equal(headText(head));
+        const later = decodeForward(restamped(encodeForward(head, options, what), layout));
+        expect([later.options, later.what]).to.deep.equal([options, what]);
+        expect(headText(later)).to.deep.equal(headText({ ...head, layout }));
+      }),
+    );
+    const anyVisible = fc.option(fc.record({ expireAtMs: anyExpiry, bytes: anyBytes }), {
+      nil: undefined,
+    });
+    fc.assert(
+      fc.property(fc.boolean(), anyVisible, anyVisible, anyVector, (applied, before, after, vv) => {
+        const result = { applied, before, after, vv };
+        expect(decodeUpdateResult(encodeUpdateResult(result))).to.deep.equal(result);
+      }),
+    );
+  });
+
+  it('of any other bytes are refused, and nothing else goes wrong', () => {
+    const decoders = [
+      decodeReplicate,
+      decodeHint,
+      decodeRead,
+      decodeReadAnswer,
+      decodeForward,
+      decodeUpdateResult,
+    ];
+    const garbage = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes));
+    fc.assert(
+      fc.property(garbage, fc.constantFrom(...decoders), (bytes, decode) => {
+        try {
+          decode(bytes);
+        } catch (error) {
+          expect(
+            error instanceof CodecError || error instanceof StoreError,
+            String(error),
+          ).to.equal(true);
+        }
+      }),
+      { numRuns: 2000 },
+    );
+  });
+
+  it('about a key that lies in no slot are refused', () => {
+    const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
+    const head = { place: placeOfStorageKey(storageKey), layout: 1, flushStamp: 0 };
+    const body = encodeRead(head, 'record', Buffer.alloc(0));
+    expect(() => decodeRead(body)).to.throw(CodecError, 'names no slot');
+  });
+
+  it('of a flush take no room for a count that is only announced', () => {
+    const body = Buffer.from('00000000000001ffffffff7f', 'hex');
+    expect(() => decodeFlush(body)).to.throw(CodecError, 'too early');
+  });
+
+  it('name versions that are equal exactly for equal states', () => {
+    const hash = (bytes: Buffer): Buffer => Buffer.from(`hashed ${bytes.toString('hex')}`);
+    fc.assert(
+      fc.property(anyRecord, anyRecord, (a, b) => {
+        const states = [a, b].map(({ vv, siblings }) =>
+          JSON.stringify([vv, siblings.map(({ dot }) => dot)]),
+        );
+        expect(versionOf(a, hash).equals(versionOf(b, hash))).to.equal(states[0] === states[1]);
+      }),
+    );
+  });
+});

@@ -1,0 +1,48 @@
+/** What members ask of each other, as bytes that may come from anywhere. */
+import { expect } from 'chai';
+import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
+import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
+import { writeHead } from '../../../lib/replication/coordinator/common/heads.ts';
+import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import {
+  decodeHeld,
+  encodeReplicate,
+  replicateFlags,
+} from '../../../lib/replication/coordinator/common/replicate-messages.ts';
+import { placeOf } from '../../storage/replica/replica-rig.ts';
+import { idOf, SmallWorld } from './small-world.ts';
+
+describe('the service for peers', () => {
+  it('refuses a request about a database that names none', async () => {
+    const world = await SmallWorld.of(1, 'abc');
+    const request = { from: idOf('b'), fromHost: 'b', body: Buffer.alloc(0), ageMs: 0 };
+    for (const kind of [peerKinds.count, peerKinds.randomKey]) {
+      const handler = world.node('a').handlers.get(kind);
+      expect(() => handler?.(request)).to.throw(CodecError, 'too early');
+    }
+    await world.end();
+  });
+
+  it('answers a trade with what it holds, also if the values are those of the request', async () => {
+    const world = await SmallWorld.of(2, 'abc');
+    const { parts, handlers } = world.node('a');
+    const place = placeOf('k');
+    const held = plainSibling({ actor: 5, stamp: 50 }, Buffer.from('value'));
+    const beside = (actor: number): Record => ({
+      vv: makeVersionVector([held.dot, { actor, stamp: 9 }]),
+      siblings: [held],
+    });
+    await world.time.run(parts.replica.absorb(place, beside(1)));
+    const { trade } = replicateFlags;
+    const body = encodeReplicate(writeHead(parts, place), trade, beside(2));
+    const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
+    const answer = handlers.get(peerKinds.replicate)?.(request);
+    // As the link does with a frame whose turn is over.
+    body.fill(0xdd);
+    const merged = decodeHeld(Buffer.from((await world.time.run(answer)) ?? ''));
+    expect(merged?.vv).to.have.length(3);
+    expect(merged?.siblings.map(({ bytes }) => bytes.toString())).to.deep.equal(['value']);
+    await world.end();
+  });
+});

@@ -1,0 +1,47 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { nothing } from '../../../lib/base/later.ts';
+import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
+import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
+import { unlikeElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
+
+const recordOf = (stamp: number): Record => {
+  const dot = { actor: 1, stamp };
+  return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${stamp}`))] };
+};
+
+describe('the elements that another owner holds in another state', () => {
+  it('are exactly those of its page whose record is not the one that lies here', async () => {
+    const time = new VirtualTime(1);
+    const rig = await ReplicaRig.started(0, time);
+    // By name, the stamp of the last write; 0: there is none.
+    const stamps = fc.array(fc.nat({ max: 2 }), { minLength: 1, maxLength: 40 });
+    let tried = 0;
+    await fc.assert(
+      fc.asyncProperty(stamps, stamps, async (here, there) => {
+        tried += 1;
+        const head = placeOf(`key ${tried}`);
+        const places = Array.from({ length: 40 }, (_, at) =>
+          placeOfElement(head, 'set', Buffer.from(String(at).padStart(2, '0'))),
+        );
+        const own = places.flatMap((place, at) => {
+          const stamp = here[at] ?? 0;
+          return stamp === 0 ? [] : [{ place, record: recordOf(stamp) }];
+        });
+        await time.run(Promise.resolve(rig.replica.drafts.absorb(own, nothing, 'another')));
+        const page = places.flatMap(({ storageKey }, at) => {
+          const stamp = there[at] ?? 0;
+          const element = storageKey.subarray(head.storageKey.length);
+          return stamp === 0 ? [] : [{ element, record: encodeRecord(recordOf(stamp)), at }];
+        });
+        const unlike = await time.run(unlikeElements(rig.store, head, page));
+        expect(unlike).to.deep.equal(page.filter(({ at }) => here[at] !== there[at]));
+      }),
+      { seed: 1, numRuns: 50 },
+    );
+    await rig.end();
+  });
+});

@@ -1,0 +1,225 @@
+/** The elements of a key over the real replica and a simulated disk. */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { Elements } from '../../../lib/model/collections/elements.ts';
+import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
+import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';
+import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { LocalBench } from './local-bench.ts';
+
+const key = Buffer.from('cart');
+
+class Carts extends LocalBench {
+  put(fields: Readonly<Record<string, string>>): Promise<number> {
+    return this.rig.run(
+      this.unit(['cart'], (unit) => {
+        const cart = unit.elements(0, key, 'hash');
+        for (const [name, value] of Object.entries(fields)) cart.set(name, value);
+        return cart.size;
+      }),
+    );
+  }
+
+  shown(): Promise<Readonly<Record<string, string>>> {
+    return this.rig.run(
+      this.unit(['cart'], (unit) => {
+        const cart = unit.elements(0, key, 'hash');
+        return Object.fromEntries([...cart].map(({ name, value }) => [name, value]));
+      }),
+    );
+  }
+
+  async delete(): Promise<void> {
+    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+  }
+
+  async flush(): Promise<void> {
+    await this.rig.run(this.rig.replica.flush([0]));
+  }
+
+  /** The next two: as the sweeper does behind clients. */
+  async removeFlushed(): Promise<void> {
+    const { replica, store } = this.rig;
+    await this.rig.run(removeFlushed(replica, store, true, () => false));
+  }
+
+  async removeDead(): Promise<void> {
+    const dead = new DeadElements(
+      this.rig.replica,
+      this.rig.store,
+      this.rig.time.system(),
+      () => true,
+    );
+    await this.rig.run(
+      dead.removeAll(
+        () => false,
+        () => undefined,
+      ),
+    );
+  }
+}
+
+function many(count: number, text = 'v'): Record<string, string> {
+  return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
+}
+
+describe('elements of a key', () => {
+  let carts: Carts;
+  beforeEach(async () => {
+    carts = new Carts(await ReplicaRig.started(1));
+  });
+  afterEach(() => carts.rig.end());
+
+  it('are there after a crash, each as it was acknowledged', async () => {
+    expect(await carts.put(many(300))).to.equal(300);
+    expect(await carts.put({ f7: 'new', more: 'x' })).to.equal(301);
+    await carts.rig.crash('power');
+    expect(await carts.shown()).to.deep.equal({ ...many(300), f7: 'new', more: 'x' });
+  });
+
+  it('go with one write, and their rows behind it', async () => {
+    await carts.put(many(600));
+    const { batches } = carts.rig.store;
+    await carts.delete();
+    expect(carts.rig.store.batches).to.equal(batches + 1);
+    expect(await carts.shown()).to.deep.equal({});
+    expect(carts.rig.store.records).to.equal(601);
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.equal(1);
+  });
+
+  it('do not come back with a new life of their key, whenever their rows go', async () => {
+    await carts.put(many(600, 'old'));
+    await carts.delete();
+    await carts.put({ f3: 'new' });
+    await carts.rig.crash('process');
+    expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+    await carts.removeDead();
+    await carts.rig.crash('process');
+    expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+  });
+
+  it('are not looked for on the disk when their key is filled again after a flush', async () => {
+    for (const isRemoved of [false, true]) {
+      await carts.put(many(5, 'old'));
+      await carts.flush();
+      if (isRemoved) await carts.removeFlushed();
+      const { store } = carts.rig;
+      let searches = 0;
+      const { cursor } = store;
+      store.cursor = (range) => {
+        searches += 1;
+        return cursor.call(store, range);
+      };
+      await carts.put({ f3: 'new' });
+      expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+      store.cursor = cursor;
+      expect(searches).to.equal(0);
+    }
+  });
+
+  it('are those since the last flush, whatever is in memory', async () => {
+    const field = fc.constantFrom('a', 'b', 'c');
+    const step = fc.oneof(
+      { weight: 4, arbitrary: field.map((name) => ({ name })) },
+      fc.constantFrom('delete', 'flush', 'removeFlushed', 'removeDead', 'crash'),
+    );
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+        const tried = new Carts(await ReplicaRig.started(2));
+        let model: Record<string, string> = {};
+        for (const [at, one] of steps.entries()) {
+          if (typeof one === 'object') {
+            model = { ...model, [one.name]: `${at}` };
+            await tried.put({ [one.name]: `${at}` });
+          } else if (one === 'crash') await tried.rig.crash('power');
+          else await tried[one as 'delete' | 'flush' | 'removeFlushed' | 'removeDead']();
+          if (one === 'delete' || one === 'flush') model = {};
+          expect(await tried.shown()).to.deep.equal(model);
+        }
+        await tried.rig.end();
+      }),
+      { numRuns: 150, seed: 5 },
+    );
+  });
+
+  it('stay with a unit while it needs room for others, however little there is', async () => {
+    await carts.put({ a: '1' });
+    const { collections } = carts.rig.replica.elements;
+    const others = Object.keys(many(1000));
+    const work = carts.unit(['cart', ...others], (unit) => {
+      for (const name of others) unit.elements(0, Buffer.from(name), 'hash');
+      const isEvicted = collections.glance(placeOf('cart')) === undefined;
+      const cart = unit.elements(0, key, 'hash');
+      cart.set('b', '2');
+      return { isEvicted, size: cart.size };
+    });
+    expect(await carts.rig.run(work)).to.deep.equal({ isEvicted: true, size: 2 });
+    expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
+  });
+
+  it('of many keys are in memory together for a unit that needs them', async () => {
+    const names = Array.from({ length: 9 }, (_, at) => `large ${at}`);
+    const large = 'v'.repeat(200_000);
+    const sizes = (fills: boolean): Promise<readonly number[]> =>
+      carts.rig.run(
+        carts.unit(names, (unit) =>
+          names.map((name) => {
+            const elements = unit.elements(0, Buffer.from(name), 'hash');
+            if (fills) elements.set('field', large);
+            return elements.size;
+          }),
+        ),
+      );
+    await sizes(true);
+    await carts.rig.crash('process');
+    expect(await sizes(false)).to.deep.equal(names.map(() => 1));
+  });
+
+  it('are put in order before there are many', async () => {
+    const { rank } = Elements.prototype;
+    const sizes: number[] = [];
+    Elements.prototype.rank = function (order) {
+      sizes.push(this.size);
+      return rank.call(this, order);
+    };
+    try {
+      await carts.rig.run(
+        carts.unit(['scores'], (unit) => {
+          const scores = unit.elements(0, Buffer.from('scores'), 'sortedSet');
+          for (let at = 0; at < 30_000; at += 1) scores.set(`${at}`, `${at % 7}`);
+          expect(scores.ranked('value').at(0)?.value).to.equal('0');
+        }),
+      );
+    } finally {
+      Elements.prototype.rank = rank;
+    }
+    expect(Math.max(...sizes)).to.be.at.most(10_000);
+  });
+
+  it('change back in memory when their unit fails', async () => {
+    await carts.put({ a: '1', b: '2' });
+    const failing = async (): Promise<void> =>
+      carts.unit(['cart'], (unit) => {
+        const cart = unit.elements(0, key, 'hash');
+        cart.delete('a');
+        cart.set('b', '3');
+        cart.set('c', '4');
+        cart.delete('b');
+        cart.delete('c');
+        expect(cart.size).to.equal(0);
+        throw new Error('on purpose');
+      });
+    const outcome = await carts.rig.run(failing().then(() => 'stored', String));
+    expect(outcome).to.equal('Error: on purpose');
+    expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
+  });
+
+  it('are no keys: counts and scans show their key alone', async () => {
+    await carts.put(many(50));
+    expect(await carts.rig.run(carts.coordinator.counts(0))).to.deep.equal({ keys: 1, expires: 0 });
+    const page = await carts.rig.run(carts.coordinator.scan(0, 0n, 1000));
+    expect(page.keys.map(String)).to.deep.equal(['cart']);
+    expect(carts.rig.replica.elements.shows(placeOf('cart'))).to.equal(true);
+  });
+});

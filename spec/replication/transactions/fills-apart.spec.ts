@@ -1,0 +1,196 @@
+/**
+ * Two owners of a key that do not hear each other for a while. A collection that one of them has
+ * filled with crates must come to what it would if each element had been written by itself.
+ */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { nothing } from '../../../lib/base/later.ts';
+import { siblingKind } from '../../../lib/model/causal/record.ts';
+import { CrateWriter } from '../../../lib/model/collections/crates.ts';
+import { Elements } from '../../../lib/model/collections/elements.ts';
+import type { Visible } from '../../../lib/model/strings/update.ts';
+import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
+import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
+import { dataRange } from '../../../lib/storage/engine/keys.ts';
+import { placeOfStorageKey } from '../../../lib/storage/records/place.ts';
+import { readRecord } from '../../../lib/storage/records/stored-record.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { LocalBench } from './local-bench.ts';
+
+type Fields = Readonly<Record<string, string>>;
+
+const key = Buffer.from('cart');
+const farMs = 2 ** 42;
+
+class Owner extends LocalBench {
+  /** Another node may have what this one removes. */
+  protected override readonly isSole = false;
+
+  cart<T>(body: (unit: Unit) => T): Promise<T> {
+    return this.rig.run(this.unit(['cart'], body));
+  }
+
+  set(name: string, value: string): Promise<unknown> {
+    return this.cart((unit) => unit.elements(0, key, 'hash').set(name, value));
+  }
+
+  remove(name: string): Promise<unknown> {
+    return this.cart((unit) => unit.elements(0, key, 'hash').delete(name));
+  }
+
+  replace(fields: Fields, inCrates: boolean): Promise<unknown> {
+    return this.cart((unit) => {
+      void unit.coordinator.update(0, key, { kind: 'delete' });
+      const cart = unit.elements(0, key, 'hash');
+      if (!inCrates) {
+        for (const [name, value] of Object.entries(fields)) cart.set(name, value);
+        return;
+      }
+      const writer = new CrateWriter(elementKinds.hash);
+      const elements = new Elements();
+      for (const [name, value] of Object.entries(fields)) {
+        writer.add(name, value);
+        elements.add(name, value);
+      }
+      writer.end();
+      const fill = cart.newFill();
+      unit.store(0, key, { fill, first: 0, crates: writer.take() });
+      cart.fill(fill, elements);
+    });
+  }
+
+  async delete(): Promise<void> {
+    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+  }
+
+  async expire(expireAtMs: number): Promise<void> {
+    const condition = { nx: false, xx: false, gt: false, lt: false };
+    await this.rig.run(this.coordinator.update(0, key, { kind: 'expire', expireAtMs, condition }));
+  }
+
+  async hear(other: Owner): Promise<void> {
+    await this.take(other);
+    await this.cart((unit) => unit.revive(0, key));
+  }
+
+  /** As `hear`, but the key is not made anew yet for what a delete has not seen. */
+  async take({ rig }: Owner): Promise<void> {
+    const cursor = rig.store.cursor(dataRange());
+    const rows = await this.rig.run(cursor.next(1000));
+    await this.rig.run(cursor.close());
+    const incoming = rows.map(({ key, value }) => ({
+      place: placeOfStorageKey(Buffer.from(key)),
+      record: readRecord(Buffer.from(value)),
+    }));
+    await this.rig.run(this.rig.replica.drafts.absorb(incoming, nothing, 'other'));
+  }
+
+  shown(): Promise<Fields> {
+    return this.cart((unit) => {
+      const cart = unit.elements(0, key, 'hash');
+      return Object.fromEntries([...cart].map(({ name, value }) => [name, value]).sort());
+    });
+  }
+}
+
+const name = fc.constantFrom('a', 'b', 'c');
+const value = fc.constantFrom('1', '2');
+const change = fc.oneof(
+  fc.record({ fields: fc.dictionary(name, value, { minKeys: 1 }) }),
+  fc.record({ name, value }),
+  fc.record({ name, value }),
+  fc.record({ name }),
+  fc.record({ name }),
+  fc.constantFrom({ expireAtMs: farMs }, { expireAtMs: 2 * farMs }),
+  fc.constant({}),
+);
+const step = fc.oneof(
+  { weight: 4, arbitrary: fc.record({ at: fc.constantFrom(0, 1), change }) },
+  { weight: 1, arbitrary: fc.constant('meet' as const) },
+);
+type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
+
+async function play(steps: readonly Step[], inCrates: boolean): Promise<readonly Fields[]> {
+  const time = new VirtualTime(1);
+  const owners = [
+    new Owner(await ReplicaRig.started(1, time)),
+    new Owner(await ReplicaRig.started(2, time)),
+  ] as const;
+  const shown: Fields[] = [];
+  const meet = async (): Promise<void> => {
+    for (const at of [0, 1, 0, 1]) await owners[at === 0 ? 0 : 1].hear(owners[at === 0 ? 1 : 0]);
+    const [here, there] = [await owners[0].shown(), await owners[1].shown()];
+    expect(here).to.deep.equal(there);
+    shown.push(here);
+  };
+  for (const one of steps) {
+    await time.advance(100);
+    if (one === 'meet') {
+      await meet();
+      continue;
+    }
+    const owner = owners[one.at === 0 ? 0 : 1];
+    const { change } = one;
+    if ('fields' in change) await owner.replace(change.fields, inCrates);
+    else if ('value' in change) await owner.set(change.name, change.value);
+    else if ('name' in change) await owner.remove(change.name);
+    else if ('expireAtMs' in change) await owner.expire(change.expireAtMs);
+    else await owner.delete();
+  }
+  await meet();
+  for (const owner of owners) await owner.rig.end();
+  return shown;
+}
+
+describe('a collection in crates, at two owners that are apart', () => {
+  it('comes to what it would if each element had been written by itself', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 14 }), async (steps) => {
+        expect(await play(steps, true)).to.deep.equal(await play(steps, false));
+      }),
+      { numRuns: 150 },
+    );
+  });
+});
+
+describe('elements that a delete at another owner has not seen', () => {
+  let owners: readonly [Owner, Owner];
+  beforeEach(async () => {
+    const time = new VirtualTime(1);
+    owners = [
+      new Owner(await ReplicaRig.started(1, time)),
+      new Owner(await ReplicaRig.started(2, time)),
+    ];
+    const [here, there] = owners;
+    await here.set('a', '1');
+    await there.take(here);
+    await there.set('b', '2');
+    await here.delete();
+    await here.take(there);
+  });
+  afterEach(async () => {
+    for (const owner of owners) await owner.rig.end();
+  });
+
+  it('are deleted with their key by the unit that sees them', async () => {
+    const [here] = owners;
+    const deleted = await here.cart((unit) => {
+      const names = [...unit.elements(0, key, 'hash')].map(({ name }) => name);
+      const { applied } = unit.coordinator.update(0, key, { kind: 'delete' }) as UpdateResult;
+      return { names, applied };
+    });
+    expect(deleted).to.deep.equal({ names: ['b'], applied: true });
+    expect(await here.shown()).to.deep.equal({});
+  });
+
+  it('make their key exist for the unit that sees them', async () => {
+    const [here] = owners;
+    const kind = await here.cart((unit) => {
+      expect(unit.elements(0, key, 'hash').size).to.equal(1);
+      return (unit.coordinator.read(0, key) as Visible | undefined)?.kind;
+    });
+    expect(kind).to.equal(siblingKind.collection);
+  });
+});

@@ -1,0 +1,217 @@
+/** Collections that were stored in crates and are changed, over the real replica and its disk. */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { fillNow } from '../../../lib/commands/filling.ts';
+import { CrateWriter } from '../../../lib/model/collections/crates.ts';
+import { Elements } from '../../../lib/model/collections/elements.ts';
+import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
+import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { LocalBench, locator } from './local-bench.ts';
+
+type Fields = Readonly<Record<string, string>>;
+
+const key = Buffer.from('cart');
+const hourMs = 3_600_000;
+
+class Carts extends LocalBench {
+  cart<T>(body: (unit: Unit) => T): Promise<T> {
+    return this.rig.run(this.unit(['cart'], body));
+  }
+
+  set(name: string, value: string): Promise<unknown> {
+    return this.cart((unit) => unit.elements(0, key, 'hash').set(name, value));
+  }
+
+  remove(name: string): Promise<unknown> {
+    return this.cart((unit) => unit.elements(0, key, 'hash').delete(name));
+  }
+
+  async delete(): Promise<void> {
+    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+  }
+
+  /** Stores crates ahead; what this returns puts them in force, and tells whether it could. */
+  async prepare(fields: Fields): Promise<() => Promise<boolean>> {
+    const fill = await this.cart((unit) => unit.elements(0, key, 'hash').newFill());
+    const writer = new CrateWriter(elementKinds.hash);
+    for (const [name, value] of Object.entries(fields)) writer.add(name, value);
+    writer.end();
+    const crates = writer.take();
+    await this.rig.run(this.unit([], (unit) => unit.store(0, key, { fill, first: 0, crates })));
+    return () =>
+      this.cart((unit) => {
+        const elements = new Elements();
+        for (const [name, value] of Object.entries(fields)) elements.add(name, value);
+        void unit.coordinator.update(0, key, { kind: 'delete' });
+        return unit.elements(0, key, 'hash').fill(fill, elements);
+      });
+  }
+
+  async fill(fields: Fields): Promise<void> {
+    expect(await (await this.prepare(fields))()).to.equal(true);
+  }
+
+  shown(): Promise<Fields> {
+    return this.cart((unit) => {
+      const cart = unit.elements(0, key, 'hash');
+      return Object.fromEntries([...cart].map(({ name, value }) => [name, value]));
+    });
+  }
+
+  /** As the sweeper does behind clients. */
+  async removeDead(): Promise<void> {
+    const dead = new DeadElements(
+      this.rig.replica,
+      this.rig.store,
+      this.rig.time.system(),
+      () => true,
+    );
+    const isStopped = (): boolean => false;
+    await this.rig.run(dead.removeAll(isStopped, () => undefined));
+  }
+}
+
+function many(count: number, text = 'v'): Fields {
+  return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
+}
+
+describe('a collection that was stored in crates', () => {
+  let carts: Carts;
+  beforeEach(async () => {
+    carts = new Carts(await ReplicaRig.started(1));
+  });
+  afterEach(() => carts.rig.end());
+
+  it('is there after a crash, with what has been changed since', async () => {
+    await carts.fill(many(9000));
+    expect(carts.rig.store.records).to.be.below(10);
+    await carts.set('f7', 'new');
+    await carts.set('more', 'x');
+    await carts.remove('f8');
+    const { f8: _, ...others } = many(9000);
+    const changed = { ...others, f7: 'new', more: 'x' };
+    expect(await carts.shown()).to.deep.equal(changed);
+    await carts.rig.crash('power');
+    expect(await carts.shown()).to.deep.equal(changed);
+  });
+
+  it('does not show before it is put in force, whatever becomes of the one before', async () => {
+    await carts.set('old', '1');
+    const use = await carts.prepare(many(3000));
+    expect(await carts.shown()).to.deep.equal({ old: '1' });
+    await carts.rig.crash('power');
+    expect(await carts.shown()).to.deep.equal({ old: '1' });
+    await carts.delete();
+    await carts.removeDead();
+    expect(await carts.shown()).to.deep.equal({});
+    expect(await use()).to.equal(true);
+    await carts.rig.crash('power');
+    expect(await carts.shown()).to.deep.equal(many(3000));
+  });
+
+  it('is read whole while a row of an earlier one is being deleted', async () => {
+    await carts.set('f1', 'old');
+    await carts.fill(many(3));
+    const { elements, upkeep } = carts.rig.replica;
+    elements.collections.forget();
+    const row = placeOfElement(locator.locate(0, key), 'hash', Buffer.from('f1'));
+    const deleted = upkeep.remove(row);
+    expect(await carts.shown()).to.deep.equal(many(3));
+    await carts.rig.run(deleted);
+  });
+
+  it('is read whole while it is being stored', async () => {
+    await carts.set('old', '1');
+    await carts.delete();
+    const stored = carts.unit(['cart'], (unit) =>
+      fillNow(unit, { db: 0, key }, unit.elements(0, key, 'hash'), Object.entries(many(3))),
+    );
+    carts.rig.replica.elements.collections.forget();
+    expect(await carts.shown()).to.deep.equal(many(3));
+    await carts.rig.run(stored);
+  });
+
+  it('is not put in force once a later one has been, or a flush', async () => {
+    const use = await carts.prepare(many(10));
+    await carts.fill(many(20));
+    await carts.delete();
+    expect(await use()).to.equal(false);
+    const again = await carts.prepare(many(10));
+    await carts.rig.run(carts.rig.replica.flush([0]));
+    expect(await again()).to.equal(false);
+  });
+
+  it('is not put in force once its crates have gone with a key that is forgotten', async () => {
+    const use = await carts.prepare(many(10));
+    await carts.fill(many(20));
+    await carts.delete();
+    await carts.removeDead();
+    await carts.rig.run(carts.rig.replica.upkeep.remove(locator.locate(0, key)));
+    expect(await use()).to.equal(false);
+  });
+
+  it('leaves nothing behind: not when it is deleted, nor when it never came in force', async () => {
+    await carts.fill(many(9000));
+    await carts.delete();
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.equal(1);
+    await carts.prepare(many(9000));
+    await carts.rig.crash('process');
+    await carts.rig.time.advance(hourMs / 2);
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.be.above(1);
+    await carts.rig.time.advance(2 * hourMs);
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.equal(1);
+  });
+
+  it('that never came in force is removed after a crash, also from a key that lives', async () => {
+    await carts.set('own', '1');
+    await carts.prepare(many(9000));
+    await carts.rig.crash('process');
+    await carts.rig.time.advance(2.5 * hourMs);
+    await carts.removeDead();
+    expect(carts.rig.store.records).to.equal(2);
+  });
+
+  it('shows what a map would, whatever happens to it', async () => {
+    const name = fc.constantFrom('a', 'b', 'c', 'd');
+    const fields = fc.dictionary(name, fc.constantFrom('1', '2'), { minKeys: 1 });
+    const step = fc.oneof(
+      fc.record({ kind: fc.constant('fill' as const), fields }),
+      fc.record({ kind: fc.constant('set' as const), name, value: fc.constantFrom('3', '4') }),
+      fc.record({ kind: fc.constant('remove' as const), name }),
+      fc.record({ kind: fc.constantFrom('delete', 'crash', 'removeDead', 'wait') }),
+    );
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+        await carts.delete();
+        let expected: Fields = {};
+        for (const one of steps) {
+          if ('fields' in one) {
+            await carts.fill(one.fields);
+            expected = { ...one.fields };
+          } else if ('value' in one) {
+            await carts.set(one.name, one.value);
+            expected = { ...expected, [one.name]: one.value };
+          } else if ('name' in one) {
+            await carts.remove(one.name);
+            expected = Object.fromEntries(
+              Object.entries(expected).filter(([name]) => name !== one.name),
+            );
+          } else if (one.kind === 'delete') {
+            await carts.delete();
+            expected = {};
+          } else if (one.kind === 'crash') await carts.rig.crash('power');
+          else if (one.kind === 'removeDead') await carts.removeDead();
+          else await carts.rig.time.advance(1000);
+          expect(await carts.shown()).to.deep.equal(expected);
+        }
+      }),
+      { numRuns: 150 },
+    );
+  });
+});

@@ -1,0 +1,94 @@
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/later.ts';
+import { KeyWaits } from '../../../lib/replication/transactions/key-waits.ts';
+import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { WaitingRoom } from '../../../lib/replication/transactions/waiting-room.ts';
+import { Locator } from '../../../lib/storage/records/place.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+type Parts = ConstructorParameters<typeof KeyWaits>[0];
+
+/** Time for one look at the owners, and for the turn of a client that it has found. */
+const lookAndStepMs = 220;
+
+describe('a client that waits for a key', () => {
+  function clientsOfOneNode() {
+    const time = new ManualTime();
+    const room = new WaitingRoom((run) => run());
+    const owner = { now: 1 };
+    const told: unknown[] = [];
+    const bodies: Buffer[] = [];
+    const locator = new Locator(Buffer.alloc(16));
+    const nameOf = new Map<number, string>([
+      [unitKinds.join, 'join'],
+      [unitKinds.leave, 'leave'],
+    ]);
+    const parts = {
+      system: time.system(),
+      locator,
+      settings: () => ({ timeoutMs: 5000 }),
+      succession: { stoodStillSince: () => false },
+      terms: { hasChangedWithin: () => false },
+      ring: {
+        self: 0,
+        idOf: (member: number) => `n${member}`,
+        coordinatorsOf: () => [owner.now],
+        takesWrites: () => true,
+        acts: () => true,
+      },
+      transport: {
+        call: (to: string, kind: number, body: Buffer) => {
+          told.push([to, nameOf.get(kind)]);
+          bodies.push(body);
+          return new Deferred();
+        },
+      },
+    };
+    const waits = new KeyWaits(parts as unknown as Parts, room);
+    return { time, room, owner, locator, told, bodies, waits };
+  }
+
+  it('waits at its first owner alone, whichever that has become', async () => {
+    const { time, room, owner, told, waits } = clientsOfOneNode();
+    const wait = waits.begin(0, [Buffer.from('queue')], '', () => undefined);
+    expect(told.splice(0)).to.deep.equal([['n1', 'join']]);
+    owner.now = 2;
+    await time.advance(lookAndStepMs);
+    expect(told.splice(0)).to.deep.equal([
+      ['n1', 'leave'],
+      ['n2', 'join'],
+    ]);
+    owner.now = 0;
+    await time.advance(lookAndStepMs);
+    expect([told.splice(0), room.isEmpty]).to.deep.equal([[['n2', 'leave']], false]);
+    owner.now = 1;
+    await time.advance(lookAndStepMs);
+    expect([told.splice(0), room.isEmpty]).to.deep.equal([[['n1', 'join']], true]);
+    wait.end();
+    expect(told).to.deep.equal([['n1', 'leave']]);
+  });
+
+  it('joins again after a while, but not at once with all that have come with it', async () => {
+    const { time, told, waits } = clientsOfOneNode();
+    const called = new Set<number>();
+    for (let client = 0; client < 1000; client += 1) {
+      waits.begin(0, [Buffer.from('queue')], '', () => called.add(client));
+    }
+    told.length = 0;
+    for (let passedMs = 0; passedMs < 20_000; passedMs += 200) {
+      await time.advance(200);
+      expect(told.splice(0).length).to.be.at.most(50);
+    }
+    expect(called.size).to.equal(1000);
+  });
+
+  it('keeps bytes of its own, however long it waits', async () => {
+    const { time, owner, locator, bodies, waits } = clientsOfOneNode();
+    const key = Buffer.from('queue');
+    waits.begin(0, [key], '', () => undefined);
+    locator.locate(0, key).storageKey.fill('#');
+    owner.now = 2;
+    await time.advance(lookAndStepMs);
+    expect(bodies.map((body) => body.includes(key))).to.deep.equal([true, true, true]);
+  });
+});

@@ -1,0 +1,190 @@
+import { expect } from 'chai';
+import { wireText } from '../../../lib/base/error-codes.ts';
+import { StoreError } from '../../../lib/base/errors.ts';
+import { Deferred, type Later } from '../../../lib/base/later.ts';
+import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
+import type { Handler } from '../../../lib/cluster/transport/transport.ts';
+import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { Borrower, Lender } from '../../../lib/replication/transactions/loans.ts';
+import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import {
+  encodeCommit,
+  encodeLend,
+  encodeLoan,
+  encodeWaited,
+} from '../../../lib/replication/transactions/unit-messages.ts';
+import {
+  UnitService,
+  type UnitServicePorts,
+} from '../../../lib/replication/transactions/unit-service.ts';
+import { Locator } from '../../../lib/storage/records/place.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+import { SmallWorld } from '../coordinator/small-world.ts';
+
+const settings = () => ({ timeoutMs: 5000 });
+const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
+
+describe('keys that a transaction changes one by one, as in the first release', () => {
+  it('are lent once it is over', async () => {
+    const apart = new Gates();
+    const lent = new Gates();
+    const parts = { system: new ManualTime().system(), settings, underWay: new UnderWay() };
+    const lender = new Lender(parts, { lent, apart, settled: () => undefined });
+    const isOver = new Deferred<void>();
+    void apart.hold([place.slot], () => isOver);
+    let isLent = false;
+    const lending = lender.lend('n2', 1, [place]).then(() => {
+      isLent = true;
+    });
+    await new Promise(setImmediate);
+    expect([isLent, lent.areOpen], 'its own writes pass').to.deep.equal([false, true]);
+    isOver.settle();
+    await lending;
+  });
+});
+
+describe('keys that were lent', () => {
+  it('stay lent while the borrower renews the loan, and are free soon after', async () => {
+    const lent = new Gates();
+    const time = new ManualTime();
+    const parts = { system: time.system(), settings, underWay: new UnderWay() };
+    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
+    await lender.lend('n2', 1, [place]);
+    let isFree = false;
+    const next = lent.pass(place.slot, () => {
+      isFree = true;
+    });
+    for (let renewed = 0; renewed < 20; renewed += 1) {
+      await time.advance(400);
+      lender.renew('n2', 1);
+    }
+    await new Promise(setImmediate);
+    expect(isFree).to.equal(false);
+    await time.advance(1000);
+    await next;
+    expect(() => lender.renew('n2', 1)).to.throw('lent no more');
+  });
+
+  it('are free soon after the borrower is down, but not while it may still decide', async () => {
+    const lent = new Gates();
+    const time = new ManualTime();
+    const parts = { system: time.system(), settings, underWay: new UnderWay() };
+    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
+    await lender.lend('n2', 1, [place]);
+    let isFree = false;
+    const next = lent.pass(place.slot, () => {
+      isFree = true;
+    });
+    await time.advance(100);
+    lender.peerDown('n2');
+    await time.advance(300);
+    await new Promise(setImmediate);
+    expect(isFree).to.equal(false);
+    await time.advance(100);
+    await next;
+  });
+
+  it('are free once all that was written with the loan is in force, whatever was first', async () => {
+    const lent = new Gates();
+    const system = new ManualTime().system();
+    const parts = { system, settings, underWay: new UnderWay() };
+    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
+    await lender.lend('n2', 1, [place]);
+    const [first, second] = [new Deferred<void>(), new Deferred<void>()];
+    lender.commits('n2', 1, first);
+    lender.commits('n2', 1, second);
+    const order: string[] = [];
+    const next = lent.pass(place.slot, () => order.push('the next operation'));
+    first.settle();
+    lender.takeBack('n2', 1);
+    await new Promise(setImmediate);
+    order.push('all is in force');
+    second.settle();
+    await next;
+    expect(order).to.deep.equal(['all is in force', 'the next operation']);
+  });
+
+  /** What their owner is asked; `absorb`: how it stores what was written with the loan. */
+  const ownerOf = (succession: object, absorb: () => Later<void> = () => undefined) => {
+    const handlers = new Map<number, Handler>();
+    const lent = new Gates();
+    const parts = {
+      system: new ManualTime().system(),
+      settings,
+      succession,
+      underWay: new UnderWay(),
+      ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allCan: () => true },
+      replica: { drafts: { settled: () => undefined, absorb } },
+      transport: { handle: (kind: number, handler: Handler) => handlers.set(kind, handler) },
+    } as unknown as ConstructorParameters<typeof UnitService>[0];
+    const ports = { lent, apart: new Gates(), settled: () => undefined, refuse: () => undefined };
+    new UnitService(parts, ports as unknown as UnitServicePorts).start();
+    const ask = (kind: number, body: Buffer) =>
+      handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, body });
+    return { ask, lent };
+  };
+
+  it('are renewed no more once their owner hands over', async () => {
+    const succession = { isLending: true };
+    const { ask } = ownerOf(succession);
+    await ask(unitKinds.lend, encodeLend(1, [place]));
+    expect(ask(unitKinds.renew, encodeLoan(1))).to.have.length(0);
+    succession.isLending = false;
+    expect(() => ask(unitKinds.renew, encodeLoan(1))).to.throw(wireText.notCoordinator);
+  });
+
+  it('are not lent if their owner has handed over while it waited for them', async () => {
+    const succession = { isLending: true };
+    const { ask, lent } = ownerOf(succession);
+    const isOver = new Deferred<void>();
+    void lent.hold([place.slot], () => isOver);
+    const asked = Promise.resolve(ask(unitKinds.lend, encodeLend(1, [place])));
+    succession.isLending = false;
+    isOver.settle();
+    const [outcome] = await Promise.allSettled([asked]);
+    expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
+  });
+
+  it('are free when they are given back, though their owner could not store the unit', async () => {
+    const corrupt = new StoreError('corrupt', 'a row');
+    const { ask, lent } = ownerOf({ isLending: true }, () => Promise.reject(corrupt));
+    await ask(unitKinds.lend, encodeLend(1, [place]));
+    const [stored] = await Promise.allSettled([ask(unitKinds.commit, encodeCommit(1, []))]);
+    expect(stored).to.have.property('reason', corrupt);
+    ask(unitKinds.giveBack, encodeLoan(1));
+    await new Promise(setImmediate);
+    expect(lent.areOpen).to.equal(true);
+  });
+});
+
+describe('keys that were borrowed', () => {
+  it('are asked for anew in a turn that takes long, until they are given back', async () => {
+    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
+    const [a, b] = [world.node('a'), world.node('b')];
+    const isLender = a.parts.ring.coordinatorOf(place.slot) === a.parts.ring.self;
+    const { parts } = isLender ? b : a;
+    const listeners = new Set<() => void>();
+    const onLongTurn = (listener: () => void) => {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    };
+    const sent: (number | 'flush')[] = [];
+    const transport = {
+      call: (_: string, kind: number) => {
+        sent.push(kind);
+        const answer = new Deferred<Buffer>();
+        answer.settle(encodeWaited(0));
+        return answer;
+      },
+      flush: () => void sent.push('flush'),
+    } as unknown as typeof parts.transport;
+    const succession = { ...parts.succession, onLongTurn };
+    const ports = { lent: new Gates(), apart: new Gates(), settled: () => undefined };
+    const loan = await new Borrower({ ...parts, succession, transport }, ports).take([place]);
+    for (const listener of listeners) listener();
+    loan.giveBack();
+    expect(sent).to.deep.equal([unitKinds.lend, unitKinds.renew, 'flush', unitKinds.giveBack]);
+    expect(listeners.size).to.equal(0);
+    await world.end();
+  });
+});

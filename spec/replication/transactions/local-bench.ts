@@ -1,0 +1,58 @@
+/** Units of work on one node, over the real replica and a simulated disk. */
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { type Later, nothing } from '../../../lib/base/later.ts';
+import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
+import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
+import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coordinator.ts';
+import { LocalUnits } from '../../../lib/replication/transactions/local-units.ts';
+import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import { Locator } from '../../../lib/storage/records/place.ts';
+import type { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+
+export const locator = new Locator(Buffer.alloc(32, 7));
+const limits = { stringBytesMax: 2 ** 29, siblingLimit: 100 };
+
+export class LocalBench {
+  readonly rig: ReplicaRig;
+  readonly gates = new Gates();
+  isAlone = true;
+  protected readonly isSole: boolean = true;
+
+  constructor(rig: ReplicaRig) {
+    this.rig = rig;
+  }
+
+  get coordinator(): Coordinator {
+    const { replica, scanner, store } = this.rig;
+    return new LocalCoordinator(replica, scanner, new OperationCounts(), {
+      nodeName: () => 'n1',
+      layout: () => 1,
+      partitions: 1024,
+      locator,
+      mac: (bytes) => bytes,
+      tally: (index) => store.tally(index),
+      readable: () => store.readable(),
+      limits: () => limits,
+      isAlone: () => this.isAlone,
+    });
+  }
+
+  unit<T>(keys: readonly string[], body: (unit: Unit) => T): Later<T> {
+    const units = new LocalUnits({
+      replica: this.rig.replica,
+      locator,
+      clock: this.rig.time.system().clock,
+      outside: this.coordinator,
+      gates: this.gates,
+      limits: () => limits,
+      isAlone: () => this.isAlone,
+      isSole: () => this.isSole,
+      parcels: {
+        local: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
+        pack: (taken) => ({ number: 0, taken, sent: undefined }),
+      },
+    });
+    return units.run({ keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) }, body);
+  }
+}

@@ -1,0 +1,56 @@
+import { expect } from 'chai';
+import {
+  keysUnderWayMax,
+  PacedTries,
+  type Trier,
+} from '../../../lib/replication/transactions/paced-tries.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+function crowd(count: number, keysCount = 1, isNeeded = (_: number): boolean => true) {
+  const time = new ManualTime();
+  const triers = Array.from({ length: count }, () => ({ keys: Array(keysCount) }));
+  const begun: Trier[] = [];
+  const tries = new PacedTries<Trier>(time.system(), (trier) => {
+    if (!isNeeded(triers.indexOf(trier as (typeof triers)[number]))) return false;
+    begun.push(trier);
+    return true;
+  });
+  for (const trier of triers) tries.add(trier);
+  return { time, triers, begun, tries };
+}
+
+describe('tries of many waiting clients', () => {
+  it('begin in their order, as fast as earlier ones end', async () => {
+    const { time, triers, begun, tries } = crowd(200);
+    await time.advance(100);
+    expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax));
+    for (const trier of begun.slice(0, 5)) tries.tried(trier);
+    await time.advance(60);
+    expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax + 5));
+  });
+
+  it('count by their keys, but one with any number begins', async () => {
+    const { time, begun } = crowd(10, 10 * keysUnderWayMax);
+    await time.advance(100);
+    expect(begun).to.have.lengthOf(1);
+  });
+
+  it('are not held up for good by those that never end', async () => {
+    const { time, triers, begun } = crowd(200);
+    await time.advance(2000);
+    expect(begun).to.have.ordered.members(triers);
+    expect(time.pendingTimers).to.equal(0);
+  });
+
+  it('take no room where they are not needed any more', async () => {
+    const { time, triers, begun } = crowd(200, 1, (at) => at >= 190);
+    await time.advance(20);
+    expect(begun).to.have.ordered.members(triers.slice(190));
+  });
+
+  it('leave no timer once their clients have gone', () => {
+    const { time, triers, tries } = crowd(3);
+    for (const trier of triers) tries.remove(trier);
+    expect(time.pendingTimers).to.equal(0);
+  });
+});

@@ -1,0 +1,83 @@
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/later.ts';
+import type { Parts } from '../../../lib/replication/coordinator/common/parts.ts';
+import { Parcels } from '../../../lib/replication/transactions/parcels.ts';
+import type { Taken } from '../../../lib/replication/transactions/unit.ts';
+import { Locator } from '../../../lib/storage/records/place.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
+const taken: readonly Taken[] = [{ place, kind: 'list', elements: [{ name: 'a', value: 'job' }] }];
+const timeoutMs = 1000;
+
+/** One of two owners, and how often it has put something back. */
+function owner({ wentOnAtMs = 0 } = {}) {
+  const time = new ManualTime();
+  let returns = 0;
+  const stored: boolean[] = [];
+  const ring = { self: 0, ownersOf: () => [0, 1], isDown: () => false, idOf: String };
+  const beganAtMs = time.monotonicMs();
+  const parts = {
+    system: time.system(),
+    settings: () => ({ timeoutMs, quorum: () => ({ wanted: 2 }) }),
+    ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countTaking: () => 2 },
+    succession: { stoodStillSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
+    replica: { flushed: { of: () => 0 } },
+    store: {
+      writeFor: (_: unknown, [{ row }]: readonly [{ row?: Buffer }]) =>
+        stored.push(row !== undefined),
+      readable: () => undefined,
+    },
+    newestStamp: () => 1,
+    counts: { elementsReturned: 0 },
+    transport: { call: () => new Deferred<Buffer>() },
+  };
+  const run = (): never => {
+    returns += 1;
+    return 1 as never;
+  };
+  const parcels = new Parcels(parts as unknown as Parts, () => ({ run }));
+  const returnsAfter = async (ms: number): Promise<number> => {
+    await time.advance(ms);
+    return returns;
+  };
+  return { parcels, returnsAfter, stored };
+}
+
+describe('what was taken for a client', () => {
+  it('goes back once if no message says that it was delivered', async () => {
+    const { parcels, returnsAfter } = owner();
+    parcels.keep(1, taken);
+    expect(await returnsAfter(2 * timeoutMs - 100)).to.equal(0);
+    expect(await returnsAfter(10 * timeoutMs)).to.equal(1);
+  });
+
+  it('is stored once it is overdue, and only then, until it is delivered', async () => {
+    const { parcels, returnsAfter, stored } = owner();
+    for (const number of [1, 2]) parcels.keep(number, taken);
+    await returnsAfter(100);
+    await parcels.hearDelivered([1]);
+    await returnsAfter(500);
+    expect(stored).to.deep.equal([true]);
+    await parcels.hearDelivered([2]);
+    expect(stored).to.deep.equal([true, false]);
+  });
+
+  it('goes back later from an owner that stood still, and may not have heard of it yet', async () => {
+    const { parcels, returnsAfter } = owner({ wentOnAtMs: timeoutMs });
+    parcels.keep(1, taken);
+    expect(await returnsAfter(3 * timeoutMs)).to.equal(0);
+    expect(await returnsAfter(2 * timeoutMs)).to.equal(1);
+  });
+
+  it('stays away once it was delivered, whichever message comes first, or twice', async () => {
+    for (const steps of ['kd', 'dk', 'dkd', 'kdk', 'ddk']) {
+      const { parcels, returnsAfter } = owner();
+      for (const step of steps) {
+        if (step === 'k') parcels.keep(1, taken);
+        else await parcels.hearDelivered([1]);
+      }
+      expect(await returnsAfter(10 * timeoutMs), steps).to.equal(0);
+    }
+  });
+});

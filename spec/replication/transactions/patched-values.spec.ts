@@ -1,0 +1,55 @@
+/** Parts of a string that are changed where they lie. */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import {
+  type Patched,
+  PatchedValues,
+} from '../../../lib/replication/transactions/patched-values.ts';
+
+const bytes = fc.uint8Array({ minLength: 1, maxLength: 20 }).map((array) => Buffer.from(array));
+const step = fc.oneof(
+  { arbitrary: fc.record({ offset: fc.nat(100), bytes }), weight: 3 },
+  { arbitrary: fc.constant('undo' as const), weight: 1 },
+);
+
+function withPart(old: Buffer, offset: number, part: Buffer): Buffer {
+  const value = Buffer.alloc(Math.max(old.length, offset + part.length));
+  value.set(old);
+  value.set(part, offset);
+  return value;
+}
+
+describe('a patched value', () => {
+  it('is what a copy for each change would be, whatever is undone, and leaves the stored one', () => {
+    fc.assert(
+      fc.property(bytes, fc.array(step, { maxLength: 40 }), (stored, steps) => {
+        const values = new PatchedValues();
+        const first = { value: stored, due: Buffer.from(stored) };
+        const done: (Patched & { due: Buffer })[] = [];
+        for (const one of steps) {
+          const { value: old, due } = done.at(-1) ?? first;
+          if (one === 'undo') done.pop()?.undo();
+          else {
+            const patched = values.patch({ old, ...one });
+            done.push({ ...patched, due: withPart(due, one.offset, one.bytes) });
+          }
+          const last = done.at(-1) ?? first;
+          expect(last.value).to.deep.equal(last.due);
+        }
+        expect(stored).to.deep.equal(first.due);
+      }),
+      { seed: 1 },
+    );
+  });
+
+  it('is copied only as often as it doubles', () => {
+    const values = new PatchedValues();
+    const memories = new Set<ArrayBufferLike>();
+    let old: Buffer = Buffer.alloc(100_000);
+    for (let count = 0; count < 1000; count += 1) {
+      old = values.patch({ old, offset: old.length, bytes: Buffer.alloc(500) }).value;
+      memories.add(old.buffer);
+    }
+    expect(memories.size).to.equal(4);
+  });
+});

@@ -1,0 +1,55 @@
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { Deferred, nothing } from '../../../lib/base/later.ts';
+import type { Handler } from '../../../lib/cluster/transport/transport.ts';
+import { ScriptExchange } from '../../../lib/replication/transactions/script-exchange.ts';
+
+/** Members whose calls arrive at once. */
+class Members {
+  readonly told = new Map<string, string[]>();
+  readonly #handlers = new Map<string, Map<number, Handler>>();
+
+  add(name: string, libraries: readonly string[]): ScriptExchange {
+    const handlers = new Map<number, Handler>();
+    const told: string[] = [];
+    this.#handlers.set(name, handlers);
+    this.told.set(name, told);
+    const others = () => [...this.#handlers.keys()].filter((other) => other !== name);
+    const exchange = new ScriptExchange(
+      {
+        handle: (kind, handler) => handlers.set(kind, handler),
+        isConnected: () => true,
+        call: (peer, kind, body) => {
+          this.#handlers.get(peer)?.get(kind)?.({ from: name, fromHost: '', ageMs: 0, body });
+          const answer = new Deferred<Buffer>();
+          answer.settle(emptyBytes);
+          return answer;
+        },
+      },
+      { others, isUp: () => true, refuse: nothing },
+    );
+    exchange.start({
+      scripts: { sourceOf: () => undefined, loaded: () => [], learn: nothing, flush: nothing },
+      functions: { names: () => libraries, changed: (names) => told.push(names.join('+')) },
+    });
+    return exchange;
+  }
+}
+
+describe('what members tell each other of function libraries', () => {
+  it('is which ones have changed, and to a member that comes up, which there are', async () => {
+    const members = new Members();
+    const one = members.add('one', ['a', 'b']);
+    const two = members.add('two', []);
+    await two.functionsChanged(['c']);
+    await two.functionsChanged([]);
+    one.peerUp('two');
+    two.peerUp('one');
+    expect(members.told).to.deep.equal(
+      new Map([
+        ['one', ['c', '']],
+        ['two', ['a+b']],
+      ]),
+    );
+  });
+});

@@ -1,0 +1,75 @@
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { StoreError } from '../../../lib/base/errors.ts';
+import {
+  type StoredParcel,
+  StoredParcels,
+} from '../../../lib/replication/transactions/stored-parcels.ts';
+import { families, numbered } from '../../../lib/storage/engine/keys.ts';
+import { sealFact } from '../../../lib/storage/engine/meta.ts';
+import { Locator } from '../../../lib/storage/records/place.ts';
+import { StoreRig } from '../../storage/engine/store-rig.ts';
+
+const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
+const firstKey = numbered(families.parcel, 0, emptyBytes);
+
+const parcel = (number: number): StoredParcel => ({
+  number,
+  stamp: 7,
+  taken: [{ place, kind: 'list', elements: [{ name: 'a', value: `job\xff${number}` }] }],
+});
+
+describe('stored parcels', () => {
+  let rig: StoreRig;
+  let stored: StoredParcels;
+
+  /** Kills the process; answers with what the next one finds. */
+  async function restart(): Promise<readonly StoredParcel[]> {
+    await rig.run(rig.store.readable());
+    rig.crash('process');
+    await rig.start();
+    stored = new StoredParcels({ store: rig.store, system: rig.time.system() });
+    return rig.run(stored.read());
+  }
+
+  const numbersLeft = async (): Promise<number[]> => (await restart()).map(({ number }) => number);
+  const sealed = (body: Buffer) => sealFact(firstKey, body, rig.time.system().hashes.crc32);
+
+  beforeEach(async () => {
+    rig = new StoreRig(1);
+    await restart();
+  });
+
+  it('outlive any number of processes, until they are removed', async () => {
+    for (const number of [1, 2, 3]) stored.add(parcel(number));
+    stored.remove(1);
+    stored.add(parcel(4));
+    stored.remove(2);
+    expect(await numbersLeft()).to.have.members([3, 4]);
+    for (const number of [5, 6, 7]) stored.add(parcel(number));
+    stored.remove(4);
+    expect(await numbersLeft()).to.have.members([3, 5, 6, 7]);
+  });
+
+  it('are read in the form of version 1', async () => {
+    const body = '01000000000009000000000000070e6432d3a499ad4f0005717565756504010161056a6f62ff39';
+    await rig.run(rig.store.write([sealed(Buffer.from(body, 'hex'))]));
+    const [found] = await restart();
+    expect(found).to.include({ number: 9, stamp: 7 });
+    expect(found?.taken.map((one) => [one.place.id, one.kind, one.elements])).to.deep.equal([
+      [place.id, 'list', [{ name: 'a', value: 'job\xff9' }]],
+    ]);
+  });
+
+  it('are refused in a later form', async () => {
+    await rig.run(rig.store.write([sealed(Buffer.of(2))]));
+    const error = await restart().catch((thrown: unknown) => thrown);
+    expect(error).to.be.instanceOf(StoreError).with.property('detail', 'parcel format 2');
+  });
+
+  it('are found beside one that is damaged', async () => {
+    for (const number of [1, 2]) stored.add(parcel(number));
+    await rig.run(rig.store.write([{ ...sealed(emptyBytes), row: Buffer.from('rotten') }]));
+    expect(await numbersLeft()).to.deep.equal([2]);
+  });
+});

@@ -1,0 +1,54 @@
+/** One unit of work over any ground. */
+import { expect } from 'chai';
+import { type UnitGround, UnitRun } from '../../../lib/replication/transactions/unit-run.ts';
+import type { Place } from '../../../lib/storage/records/place.ts';
+import { type OpenDraft, standIn } from '../../../lib/storage/replica/draft.ts';
+import { locator } from './local-bench.ts';
+
+const guess = (place: Place) => standIn(place, 0);
+
+describe('a unit of work', () => {
+  it('asks for a key once, however often it names it: a second answer could be an older one', () => {
+    const asked: string[] = [];
+    const together = (places: readonly Place[]): { readonly value: string } => {
+      asked.push(...places.map(({ id }) => id));
+      return { value: 'done' };
+    };
+    const places = ['a', 'b', 'a', 'a'].map((key) => locator.locate(0, Buffer.from(key)));
+    const run = new UnitRun({ together } as unknown as UnitGround, places, () => 'unused');
+    expect(run.start()).to.equal('done');
+    expect(asked).to.deep.equal([places[0]?.id, places[1]?.id]);
+  });
+
+  it('finds twice as many keys with each run, though none was named before', () => {
+    const keys = Array.from({ length: 10_000 }, (_, index) => Buffer.from(`job:${index}`));
+    let runs = 0;
+    const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T => {
+      runs += 1;
+      const known = new Set(places.map(({ id }) => id));
+      return turn((place) => (known.has(place.id) ? standIn(place, 0) : undefined));
+    };
+    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
+    const run = new UnitRun(ground as unknown as UnitGround, [], ({ coordinator }) => {
+      return keys.filter((key) => coordinator.read(0, key) !== undefined).length;
+    });
+    expect(run.start()).to.equal(0);
+    expect(runs).to.be.lessThan(8);
+  });
+
+  it('gives each command the answers to its own questions, whatever those before it ask', () => {
+    const key = Buffer.from('undeclared');
+    const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T =>
+      turn((place) => (places.some(({ id }) => id === place.id) ? standIn(place, 0) : undefined));
+    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
+    const run = new UnitRun(ground as unknown as UnitGround, [], (unit) => {
+      unit.nextCommand();
+      void unit.coordinator.read(0, key);
+      const isKnown = !unit.isVoid;
+      const first = isKnown ? [unit.once(() => 'a'), unit.once(() => 'b')] : [];
+      unit.nextCommand();
+      return [...first, unit.keep('letter', () => 'c')];
+    });
+    expect(run.start()).to.deep.equal(['a', 'b', 'c']);
+  });
+});

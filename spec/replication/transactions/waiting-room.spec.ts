@@ -1,0 +1,128 @@
+import { expect } from 'chai';
+import {
+  lineOfGroup,
+  type Ticket,
+  WaitingRoom,
+} from '../../../lib/replication/transactions/waiting-room.ts';
+
+/** A room whose turns end when the test says so. */
+function roomWith(...waiters: readonly Partial<Ticket>[]) {
+  const later: (() => void)[] = [];
+  const called: string[] = [];
+  const room = new WaitingRoom((run) => later.push(run));
+  const ticket = (id: string, more: Partial<Ticket> = {}): Ticket => ({
+    ...{ id, sinceMs: 0, line: '', call: () => called.push(id) },
+    ...more,
+  });
+  for (const [index, more] of waiters.entries()) room.join('k', ticket(`w${index}`, more));
+  const endTurn = (): string[] => {
+    while (later.length > 0) later.shift()?.();
+    return called.splice(0);
+  };
+  return { room, ticket, endTurn };
+}
+
+describe('waiting room', () => {
+  it('calls for each element the client that has waited longest', () => {
+    const { room, endTurn } = roomWith({ sinceMs: 3 }, { sinceMs: 1 }, { sinceMs: 2 });
+    room.grown('k');
+    room.grown('k');
+    room.grown('other');
+    expect(endTurn()).to.deep.equal(['w1', 'w2']);
+  });
+
+  it('passes a call on if the client has gone, or taken its element elsewhere', () => {
+    const { room, endTurn } = roomWith({}, {}, {});
+    room.grown('k');
+    expect(endTurn()).to.deep.equal(['w0']);
+    room.leave('k', 'w0', false);
+    expect(endTurn()).to.deep.equal(['w1']);
+    room.leave('k', 'w1', true);
+    expect(endTurn()).to.deep.equal([]);
+    room.leave('k', 'w2', false);
+    expect(room.isEmpty).to.equal(true);
+  });
+
+  it('keeps the place of a client that was called and found nothing', () => {
+    const { room, ticket, endTurn } = roomWith({ sinceMs: 1 }, { sinceMs: 2 });
+    room.grown('k');
+    endTurn();
+    room.join('k', ticket('w0', { sinceMs: 1 }));
+    room.grown('k');
+    expect(endTurn()).to.deep.equal(['w0']);
+  });
+
+  it('calls a client again if an element came while it was looking', () => {
+    const { room, ticket, endTurn } = roomWith({});
+    room.grown('k');
+    endTurn();
+    room.grown('k');
+    expect(endTurn()).to.deep.equal([]);
+    room.join('k', ticket('w0'));
+    expect(endTurn()).to.deep.equal(['w0']);
+    room.join('k', ticket('w0'));
+    expect(endTurn()).to.deep.equal([]);
+  });
+
+  it('calls all that only read, and one of each line', () => {
+    const [reader, other] = [{ line: undefined }, { line: 'other' }];
+    const { room, endTurn } = roomWith(reader, {}, other, reader, {}, other);
+    room.grown('k');
+    expect(endTurn()).to.have.members(['w0', 'w1', 'w2', 'w3']);
+    room.leave('k', 'w2', false);
+    expect(endTurn()).to.deep.equal(['w5']);
+  });
+
+  it('calls a client that looks once more, however many elements came meanwhile', () => {
+    const { room, ticket, endTurn } = roomWith({ line: undefined });
+    for (let element = 0; element < 5; element += 1) room.grown('k');
+    expect(endTurn()).to.deep.equal(['w0']);
+    for (let element = 0; element < 5; element += 1) room.grown('k');
+    endTurn();
+    room.join('k', ticket('w0', { line: undefined }));
+    expect(endTurn()).to.deep.equal(['w0']);
+    room.join('k', ticket('w0', { line: undefined }));
+    expect(endTurn()).to.deep.equal([]);
+  });
+
+  it('calls thirty thousand clients of one key in their order, one by one', () => {
+    const { room, ticket, endTurn } = roomWith();
+    const ids = Array.from({ length: 30_000 }, (_, at) => `w${at}`);
+    // In pairs, of which the second has waited longer.
+    for (const at of ids.keys()) room.join('k', ticket(`w${at ^ 1}`, { sinceMs: at ^ 1 }));
+    const called = ids.flatMap((id) => {
+      room.grown('k');
+      const next = endTurn();
+      room.leave('k', id, true);
+      return next;
+    });
+    expect(called).to.deep.equal(ids);
+    expect(room.isEmpty).to.equal(true);
+  });
+
+  it('loses no other client when one of those that came at the same time leaves', () => {
+    const { room, endTurn } = roomWith({}, {}, {}, {});
+    room.leave('k', 'w2', false);
+    room.grown('k', Number.POSITIVE_INFINITY);
+    expect(endTurn()).to.deep.equal(['w0', 'w1', 'w3']);
+  });
+
+  it('calls clients behind a flush only where a group waits', () => {
+    const pops = roomWith({ line: 'list' }, {});
+    pops.room.flushed();
+    expect(pops.endTurn()).to.deep.equal([]);
+    const consumers = roomWith({ line: lineOfGroup('g') }, { line: lineOfGroup('g') });
+    consumers.room.flushed();
+    expect(consumers.endTurn()).to.deep.equal(['w0', 'w1']);
+  });
+
+  it('passes on the calls of a node that is gone', () => {
+    const { room, ticket, endTurn } = roomWith();
+    room.join('k', ticket('n1:1'));
+    room.join('k', ticket('n2:1'));
+    room.grown('k');
+    expect(endTurn()).to.deep.equal(['n1:1']);
+    room.clientsGone('n1:');
+    expect(endTurn()).to.deep.equal(['n2:1']);
+  });
+});

@@ -1,0 +1,49 @@
+import { expect } from 'chai';
+import { encodeRequest, RawClient } from '../../support/raw-client.ts';
+import { until } from '../../support/ring-process.ts';
+import { TestServer } from './fake-dispatch.ts';
+
+describe('the bytes that a pipeline has in flight', () => {
+  const value = Buffer.alloc(4 * 1024 * 1024, 'v');
+  let test: TestServer;
+  let client: RawClient;
+
+  beforeEach(async () => {
+    test = new TestServer();
+    await test.server.listen();
+    client = await RawClient.connect(test.port);
+  });
+
+  afterEach(async () => {
+    await client.close();
+    await test.close();
+  });
+
+  async function answer(name: string, reply: Buffer | string = name): Promise<unknown> {
+    await until(`${name} has started`, async () => test.dispatch.isOpen(name));
+    test.dispatch.answer(name, reply);
+    return client.next();
+  }
+
+  /** Gives the server several event-loop iterations in which to start more. */
+  async function startedAfter(name: string): Promise<number> {
+    await until(`${name} has started`, async () => test.dispatch.isOpen(name));
+    for (let tick = 0; tick < 100; tick += 1) await new Promise(setImmediate);
+    return test.dispatch.started.length;
+  }
+
+  it('include the arguments of unanswered requests', async () => {
+    for (const name of 'abcd') client.send(encodeRequest('LATER', name, value));
+    client.send('LATER e\r\n');
+    expect(await startedAfter('d')).to.equal(4);
+    for (const name of 'abcde') expect(await answer(name)).to.equal(name);
+  });
+
+  it('include the replies that are expected after a large one', async () => {
+    client.send('LATER first\r\n');
+    await answer('first', value);
+    client.send([...'abcdef'].map((name) => `LATER ${name}\r\n`).join(''));
+    expect(await startedAfter('d')).to.equal(5);
+    for (const name of 'abcdef') expect(await answer(name)).to.equal(name);
+  });
+});

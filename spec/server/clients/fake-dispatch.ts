@@ -1,0 +1,147 @@
+/**
+ * A dispatch with few commands, made for connections: answers that come when the spec says so, big
+ * answers, answers that close. Beside it the server on a port of its own.
+ */
+import { after, Deferred, type Later } from '../../../lib/base/later.ts';
+import type { Dispatch, Overlap } from '../../../lib/commands/dispatch.ts';
+import type { Session } from '../../../lib/commands/session.ts';
+import { ErrorReply, noReply, ok, pong, type Reply } from '../../../lib/redis/resp/reply.ts';
+import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
+import { RespServer } from '../../../lib/server/clients/resp-server.ts';
+import { Config } from '../../../lib/server/config/config.ts';
+import { usersOf } from '../../support/fake-ports.ts';
+import { LogBook } from '../../support/logs.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+type Handler = (session: Session, args: readonly Buffer[]) => Later<Reply>;
+
+class FakeDispatch implements Dispatch {
+  /** Requests as text, in the order in which they started. */
+  readonly started: string[] = [];
+  readonly #open = new Map<string, Deferred<Reply>>();
+  /** What CUT does to its connection. */
+  cut: (session: Session) => void = () => {};
+  /** Answers a WRITE, at the end of the iteration in which it came. */
+  commit: (answer: Deferred<Reply>) => void = () => {};
+
+  /**
+   * LATER and PROMISE overlap, ALONE and SLOWLY do not; DECIDED and UNDECIDED do when decided.
+   */
+  readonly #handlers: { readonly [name: string]: Handler } = {
+    PING: () => pong,
+    ECHO: (_, [, text]) => text ?? '',
+    SILENCE: () => noReply,
+    LATER: (_, [, name]) => this.#later(`${name}`),
+    ALONE: (_, [, name]) => this.#later(`${name}`),
+    UNDECIDED: (_, [, name]) => this.#later(`${name}`),
+    DECIDED: (_, [, name]) => {
+      const answer = this.#later(`${name}`);
+      answer.expect(`${name}`);
+      return answer;
+    },
+    WRITE: (_, [, name]) => {
+      const answer = this.#later(`${name}`);
+      setImmediate(() => this.commit(answer));
+      return answer;
+    },
+    PROMISE: (_, [, name]) => Promise.resolve(`${name}`),
+    SLOWLY: (_, [, text]) => Promise.resolve(`${text}`),
+    BYTES: (_, [, count]) => Buffer.alloc(Number(count), 'x'),
+    BUSY: () => {
+      const until = performance.now() + 3;
+      while (performance.now() < until);
+      return ok;
+    },
+    AUTH: (session) => {
+      session.authenticated = true;
+      return ok;
+    },
+    HELLO: (session) => {
+      session.protocol = 3;
+      return null;
+    },
+    QUIT: (session) => {
+      session.closing = true;
+      return ok;
+    },
+    CUT: (session) => {
+      this.cut(session);
+      return ok;
+    },
+    QUITLATER: (session, [, name]) =>
+      after(this.#later(`${name}`), (reply) => {
+        session.closing = true;
+        return reply;
+      }),
+  };
+
+  prefetch(): void {}
+
+  goesOn(): void {}
+
+  find(): undefined {}
+
+  overlaps(_session: Session, args: readonly Buffer[]): Overlap {
+    if (`${args[0]}`.endsWith('DECIDED')) return 'when decided';
+    return !['ALONE', 'SLOWLY', 'QUITLATER'].includes(`${args[0]}`);
+  }
+
+  execute(session: Session, args: readonly Buffer[]): Later<Reply> {
+    this.started.push(args.join(' '));
+    const handler = this.#handlers[`${args[0]}`.toUpperCase()];
+    if (handler === undefined) return new ErrorReply(`ERR unknown command '${args[0]}'`);
+    return handler(session, args);
+  }
+
+  /** Answers a LATER or ALONE that has started. */
+  answer(name: string, reply: Reply = name): void {
+    const deferred = this.#open.get(name);
+    if (deferred === undefined) throw new Error(`${name} has not started`);
+    this.#open.delete(name);
+    if (deferred.isExpected) deferred.confirm();
+    else deferred.settle(reply);
+  }
+
+  isOpen(name: string): boolean {
+    return this.#open.has(name);
+  }
+
+  #later(name: string): Deferred<Reply> {
+    const deferred = new Deferred<Reply>();
+    this.#open.set(name, deferred);
+    return deferred;
+  }
+}
+
+export class TestServer {
+  readonly dispatch = new FakeDispatch();
+  readonly registry = new ClientRegistry();
+  readonly settings = new Config();
+  readonly log = new LogBook();
+  readonly time = new ManualTime();
+  readonly server: RespServer;
+
+  constructor(settings: { readonly [name: string]: string } = {}) {
+    this.settings.set(Object.entries(settings));
+    this.dispatch.cut = ({ id }) => this.registry.byId(id)?.kill('now');
+    this.server = new RespServer(
+      this.dispatch,
+      {
+        registry: this.registry,
+        settings: this.settings,
+        users: usersOf(this.settings),
+        system: this.time.system(this.log),
+      },
+      { binds: ['127.0.0.1'], port: 0 },
+    );
+  }
+
+  get port(): number {
+    return this.server.port;
+  }
+
+  async close(): Promise<void> {
+    for (const client of this.registry.all()) client.kill('now');
+    await this.server.close();
+  }
+}

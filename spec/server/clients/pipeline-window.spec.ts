@@ -1,0 +1,48 @@
+import { expect } from 'chai';
+import { placesMax } from '../../../lib/server/clients/limits.ts';
+import { PipelineWindow } from '../../../lib/server/clients/pipeline-window.ts';
+
+/** A server that gets through `perSecond` requests of a connection that always has more of them. */
+class Server {
+  nowMs = 0;
+  slowestMs = 0;
+  readonly #window = new PipelineWindow<number>();
+  readonly #begun: number[] = [];
+  #next = 0;
+
+  run(perSecond: number, count: number): number {
+    for (let done = 0; done < count; done += 1) {
+      while (this.#window.hasRoom(this.#begun.length)) {
+        this.#begun.push(this.nowMs);
+        this.#window.began(this.#next, this.#begun.length, this.nowMs);
+        this.#next += 1;
+      }
+      this.nowMs += 1000 / perSecond;
+      this.slowestMs = Math.max(this.slowestMs, this.nowMs - (this.#begun.shift() ?? 0));
+      const answered = this.#next - this.#begun.length - 1;
+      this.#window.answered(answered, { monotonicMs: () => this.nowMs });
+    }
+    return this.#begun.length + 1;
+  }
+}
+
+describe('the requests of a connection that are under way', () => {
+  for (const perSecond of [20_000, 2000, 300, 30]) {
+    it(`are each answered in time at ${perSecond} a second`, () => {
+      const server = new Server();
+      server.run(perSecond, 10_000);
+      expect(server.slowestMs).to.be.below(5000);
+    });
+  }
+
+  it('are as many as there may be where they are answered soon', () => {
+    expect(new Server().run(20_000, 10_000)).to.equal(placesMax);
+  });
+
+  it('become fewer where it gets slow, and more again afterwards', () => {
+    const server = new Server();
+    server.run(20_000, 10_000);
+    expect(server.run(100, 5000)).to.be.within(2, 100);
+    expect(server.run(20_000, 10_000)).to.equal(placesMax);
+  });
+});

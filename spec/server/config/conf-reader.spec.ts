@@ -1,0 +1,169 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect } from 'chai';
+import { bytesOf } from '../../../lib/base/byte-text.ts';
+import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
+import { Config, ConfigError } from '../../../lib/server/config/config.ts';
+import { configured, withFiles } from './conf-file.ts';
+
+function read(...paths: readonly string[]): Config {
+  const config = new Config();
+  const reader = new ConfReader();
+  for (const path of paths) reader.file(path);
+  reader.apply(config);
+  return config;
+}
+
+describe('a configuration file', () => {
+  it('is refused with file and line of a directive that cannot be read', () => {
+    const bad: [string, RegExp][] = [
+      ['port 1\n\nnonsense 3', /x\.conf:3: unknown directive 'nonsense'$/],
+      ['port 70000', /x\.conf:1: bad value for 'port': .* between 0 and 65535/],
+      ['port', /bad value for 'port'/],
+      ['dir "half', /x\.conf:1: unbalanced quotes$/],
+      ['appendfsync sometimes', /one of the following: always, everysec, no/],
+      ['quorum 3 4 2', /R and W between 1 and N/],
+      ['partitions 1000', /power of two/],
+      ['cache-bytes 10', /memory value/],
+      ['protected-mode maybe', /'yes' or 'no'/],
+      ['quorum-db 0 0 1', /DB R W/],
+      ['client-output-buffer-limit normal 1 2', /Wrong number of arguments/],
+    ];
+    for (const [text, message] of bad) {
+      expect(() => configured(text), text).to.throw(ConfigError, message);
+    }
+  });
+
+  it('is refused once, with all that is wrong in it and what to do instead', () => {
+    const text = 'maxmemory 2gb\nport x\nhz 10\nloadmodule a.so\nloadmodule b.so\nreplicaof h 1';
+    expect(() => configured(text))
+      .to.throw(ConfigError)
+      .with.property('message')
+      .that.matches(/^the configuration has 5 faults\n/)
+      .and.matches(/x\.conf:1: 'maxmemory 2gb' is not kept here: .*cache-bytes/)
+      .and.matches(/x\.conf:2: bad value for 'port'/)
+      .and.matches(/x\.conf:4: 'loadmodule a\.so'/)
+      .and.matches(/x\.conf:5: 'loadmodule b\.so'/)
+      .and.matches(/x\.conf:6: 'replicaof h' is not kept here: .*seeds/);
+  });
+
+  it('takes no limit in every unit', () => {
+    for (const none of ['0', '0%', '0mb']) {
+      expect(configured(`maxmemory-clients ${none}`).text('maxmemory-clients')).to.equal('0');
+    }
+    expect(() => configured('maxmemory-clients 5%')).to.throw(ConfigError);
+  });
+
+  it('may say what a later line takes back', () => {
+    expect(configured('maxmemory 2gb\nmaxmemory 0').text('maxmemory')).to.equal('0');
+    const reader = new ConfReader();
+    reader.directive('slaveof', ['10.0.0.1', '6379'], 'x.conf:1');
+    reader.directive('replicaof', ['no', 'one']);
+    expect(() => reader.apply(new Config())).to.not.throw();
+  });
+
+  it('names users, the last line of each counts, and does not keep their passwords', () => {
+    const text =
+      'user app on\nuser app on ">a secret" ~* (+get ~b) +@all\n' +
+      'USER default on nopass ~* &* +@all';
+    const [app, other] = configured(text).text('user').split('\n');
+    expect(app).to.match(/^app on #[0-9a-f]{64} ~\* \(\+get ~b\) \+@all$/);
+    expect(other).to.equal('default on nopass ~* &* +@all');
+    const wrong: readonly (readonly [string, RegExp])[] = [
+      ['user app >secret +nothing', /'\+nothing' of user app is wrong: Unknown command/],
+      ['user app >secret secret', /a rule of user app is wrong: Syntax error/],
+      ['user app >secret (+get', /a parenthesis of user app is not closed/],
+      ['user "a b" >secret', /a name without spaces/],
+    ];
+    for (const [line, message] of wrong) {
+      expect(() => configured(line), line)
+        .to.throw(ConfigError, message)
+        .with.property('message')
+        .that.does.not.include('secret');
+    }
+  });
+
+  it('has words, quotes and escapes as in Redis, and they are bytes', () => {
+    const text = [
+      '# comment',
+      'bind 127.0.0.1 ::1',
+      'requirepass "a \\"b\\"\\x21\\n"',
+      "dir 'it\\'s here'",
+      '\tCACHE-BYTES\t1GB \t',
+      'seeds a:1, b:2',
+      'protected-mode NO',
+    ].join('\r\n');
+    const config = configured(text);
+    expect(config.text('bind')).to.equal('127.0.0.1 ::1');
+    expect(config.text('requirepass')).to.equal('a "b"!\n');
+    expect(config.text('dir')).to.equal(resolve("it's here"));
+    expect(config.number('cache-bytes')).to.equal(1024 ** 3);
+    expect(config.text('seeds')).to.equal('a:1,b:2');
+    expect(config.flag('protected-mode')).to.equal(false);
+    expect(config.isGiven('bind')).to.equal(true);
+    expect(config.isGiven('port')).to.equal(false);
+    const passwords: [string | Buffer, string][] = [
+      ['requirepass "caf\\xc3\\xa9"', '636166c3a9'],
+      ['requirepass café', '636166c3a9'],
+      ['requirepass voilà', '766f696cc3a0'],
+      [Buffer.from('requirepass café', 'latin1'), '636166e9'],
+      ['requirepass "caf\\xe9"', '636166e9'],
+    ];
+    for (const [line, hex] of passwords) {
+      const password = bytesOf(configured(line).text('requirepass'));
+      expect(password.toString('hex'), String(line)).to.equal(hex);
+    }
+  });
+
+  it('may be saved in any of the ways of editors and systems', () => {
+    const text = 'timeout 9\nrequirepass "é"\n\nmaxclients 7\n';
+    const bigEndian = Buffer.from(`\ufeff${text}`, 'utf16le').swap16();
+    const ways: Readonly<Record<string, string | Buffer>> = {
+      plain: text,
+      mark: `\ufeff${text}`,
+      'carriage returns': text.replaceAll('\n', '\r\n'),
+      'converted twice': text.replaceAll('\n', '\r\r\n'),
+      'carriage returns alone': text.replaceAll('\n', '\r'),
+      'no last line end': text.trimEnd(),
+      'UTF-16': Buffer.from(`\ufeff${text}`, 'utf16le'),
+      'UTF-16 without a mark': Buffer.from(text, 'utf16le'),
+      'UTF-16, big end first': bigEndian,
+      'UTF-16, big end first, without a mark': bigEndian.subarray(2),
+    };
+    for (const [way, saved] of Object.entries(ways)) {
+      const config = configured(saved);
+      const read = ['timeout', 'requirepass', 'maxclients'].map((name) => config.text(name));
+      expect(read, way).to.deep.equal(['9', 'é', '7']);
+    }
+  });
+
+  it('includes others where it says so: relative to the working directory, also by a pattern', () => {
+    const files = {
+      'x.conf': '',
+      'b.part': 'timeout 2\nmaxclients 2',
+      'a.part': 'timeout 1',
+      '.c.part': 'timeout 3',
+    };
+    withFiles(files, (directory) => {
+      const path = join(directory, 'x.conf');
+      const cases: [string, string][] = [
+        [`timeout 5\ninclude ${directory}/a.part`, '1'],
+        [`include ${directory}/a.part\ntimeout 5`, '5'],
+        [`include ${directory}/*.part`, '2'],
+        [`include "${directory}/[a]?part"`, '1'],
+        [`dir ${directory}\ninclude a.part`, '1'],
+        [`timeout 5\ninclude ${directory}/none*.part`, '5'],
+      ];
+      for (const [text, timeout] of cases) {
+        writeFileSync(path, text);
+        expect(read(path).text('timeout'), text).to.equal(timeout);
+      }
+      writeFileSync(path, `include ${directory}/none.part`);
+      expect(() => read(path)).to.throw(ConfigError, /x\.conf:1: cannot read .*none\.part/);
+      writeFileSync(path, `include ${path}`);
+      expect(() => read(path)).to.throw(ConfigError, /x\.conf:1: .* includes itself/);
+      mkdirSync(join(directory, 'd'));
+      expect(() => read(join(directory, 'd'))).to.throw(ConfigError, /cannot read .*EISDIR/);
+    });
+  });
+});

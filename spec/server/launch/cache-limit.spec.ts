@@ -1,0 +1,20 @@
+import { expect } from 'chai';
+import { Config } from '../../../lib/server/config/config.ts';
+import { fitCache } from '../../../lib/server/launch/system-limits.ts';
+import { silentLog } from '../../support/logs.ts';
+
+const megabyte = 1024 * 1024;
+
+describe('the default cache-bytes in a container', () => {
+  for (const [memory, expected] of [
+    [256, 64],
+    [512, 160],
+    [1024, 256],
+  ] as const) {
+    it(`is ${expected} MB of ${memory} MB, which leaves room for collections`, () => {
+      const config = new Config();
+      fitCache(config, memory * megabyte, silentLog);
+      expect(config.number('cache-bytes')).to.equal(expected * megabyte);
+    });
+  }
+});

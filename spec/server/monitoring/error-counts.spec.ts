@@ -1,0 +1,14 @@
+import { expect } from 'chai';
+import { Statistics } from '../../../lib/commands/statistics.ts';
+import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
+
+describe('error statistics', () => {
+  it('count outages separately after scripts have filled the table of codes', () => {
+    const statistics = new Statistics();
+    for (let index = 0; index < 200; index += 1) {
+      statistics.answeredError(new ErrorReply(`CUSTOM${index} from a script`));
+    }
+    statistics.answeredError(new ErrorReply('UNAVAILABLE need 2 replicas, 1 reachable'));
+    expect(Object.fromEntries(statistics.errorsByCode())).to.include({ UNAVAILABLE: 1, ERR: 72 });
+  });
+});

@@ -1,0 +1,14 @@
+import { expect } from 'chai';
+import { adviceOnSize } from '../../../lib/server/node/size-advice.ts';
+
+describe('advice on the size of a ring', () => {
+  it('tells when a death stops requests, and when keys need a tag to be changed together', () => {
+    const copies = { n: 3, r: 2, w: 2 };
+    expect(adviceOnSize(1, { n: 1, r: 1, w: 1 })).to.equal(undefined);
+    expect(adviceOnSize(2, { n: 2, r: 2, w: 2 })).to.match(/one death stops/);
+    expect(adviceOnSize(2, { n: 2, r: 1, w: 1 })).to.equal(undefined);
+    expect(adviceOnSize(3, copies)).to.equal(undefined);
+    expect(adviceOnSize(4, copies)).to.match(/{hash tag}/);
+    expect(adviceOnSize(5, { n: 5, r: 3, w: 3 })).to.equal(undefined);
+  });
+});

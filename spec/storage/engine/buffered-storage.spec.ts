@@ -1,0 +1,105 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { borrowedBytesMax } from '../../../lib/base/bytes.ts';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
+import { codeOf, type StorageRig, storageContract } from '../../contract/storage-contract.ts';
+import { storeContract } from '../../contract/store-contract.ts';
+import { SimStorage } from '../../sim/sim-storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { silentLog } from '../../support/logs.ts';
+
+async function levelRig(): Promise<StorageRig> {
+  const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
+  const system = realSystem(silentLog);
+  const make = () => new BufferedStorage(new LevelStorage(join(directory, 'data'), system), system);
+  const storage = make();
+  return {
+    storage,
+    other: make(),
+    system,
+    run: async (work) => work,
+    end: async () => {
+      await storage.close();
+      await rm(directory, { recursive: true });
+    },
+  };
+}
+
+async function simRig(): Promise<StorageRig> {
+  const time = new VirtualTime(7);
+  const disk = new SimStorage(time.timers(), time.random);
+  const system = time.system(() => true);
+  const make = () => new BufferedStorage(disk, system, { bufferBytes: 2 ** 12 });
+  return {
+    storage: make(),
+    other: make(),
+    system,
+    run: (work) => time.run(work),
+    end: async () => {},
+  };
+}
+
+describe('a row that was written lately', () => {
+  it('is at hand until it has moved, and only once it is committed', async () => {
+    const { storage, run } = await simRig();
+    const key = Buffer.from('a');
+    const recent = () => storage.recent(key)?.toString();
+    await run(storage.open());
+    expect(recent()).to.equal(undefined);
+    for (const value of ['1', '2', undefined]) {
+      const before = recent();
+      const written = storage.batch(
+        [{ key, row: value === undefined ? value : Buffer.from(value) }],
+        false,
+      );
+      expect(recent()).to.equal(before);
+      await run(written);
+      expect(recent()).to.equal(value ?? 'deleted');
+    }
+    await run(storage.compact({ from: key, to: Buffer.from('b') }));
+    expect(recent()).to.equal(undefined);
+    await run(storage.close());
+  });
+
+  it('is never lent if it is so long that readers keep it without a copy', async () => {
+    const time = new VirtualTime(7);
+    const disk = new SimStorage(time.timers(), time.random);
+    const system = time.system(() => true);
+    const storage = new BufferedStorage(disk, system, { bufferBytes: 8 * borrowedBytesMax });
+    const write = (name: string) => {
+      const row = Buffer.alloc(borrowedBytesMax + 1, name);
+      return time.run(storage.batch([{ key: Buffer.from(name), row }], false));
+    };
+    await time.run(storage.open());
+    await write('a');
+    const kept =
+      storage.recent(Buffer.from('a')) ??
+      (await time.run(Promise.resolve(storage.get(Buffer.from('a')))));
+    for (const name of 'bcdefghijklmnopq') await write(name);
+    expect(String(kept).replaceAll('a', '')).to.have.length(0);
+    await time.run(storage.close());
+  });
+
+  it('is not taken for gone, or for an older one, while the storage is being closed', async () => {
+    const { storage, run } = await simRig();
+    const key = Buffer.from('a');
+    await run(storage.open());
+    await run(storage.batch([{ key, row: Buffer.from('1') }], false));
+    const closing = storage.close();
+    await run(Promise.resolve());
+    expect(await run(codeOf(() => storage.get(key)))).to.equal('closed');
+    await run(closing);
+  });
+});
+
+for (const [name, rig] of [
+  ['BufferedStorage over LevelDB', levelRig],
+  ['BufferedStorage over a simulated disk', simRig],
+] as const) {
+  storageContract(name, rig);
+  storeContract(name, rig);
+}

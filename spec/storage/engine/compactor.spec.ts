@@ -1,0 +1,117 @@
+import { expect } from 'chai';
+import { StoreError } from '../../../lib/base/errors.ts';
+import { pause } from '../../../lib/base/runtime/ports.ts';
+import { Compactor } from '../../../lib/storage/engine/compactor.ts';
+import { familyRange } from '../../../lib/storage/engine/keys.ts';
+import type { Range } from '../../../lib/storage/engine/storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+const mb = 1024 * 1024;
+
+/** `failures`: what the first compactions end with. */
+function compacting({
+  failures = [] as StoreError[],
+  pieceMs = 10,
+  disk = { isFull: false, isScanning: false },
+} = {}): {
+  compactor: Compactor;
+  ranges: Range[];
+  time: VirtualTime;
+} {
+  const time = new VirtualTime(1);
+  const system = time.system(() => true);
+  const ranges: Range[] = [];
+  const compact = async (range: Range): Promise<void> => {
+    await pause(system.timers, pieceMs);
+    const failure = failures.shift();
+    if (failure !== undefined) throw failure;
+    ranges.push(range);
+  };
+  const storage = { compact, checkpoint: async () => {}, sizeBytes: async () => 100 * mb };
+  const background = { slice: async () => {} };
+  const compactor = new Compactor(storage, system, {
+    background,
+    sizeBytes: () => 100 * mb,
+    isDiskFull: () => disk.isFull,
+    isScanning: () => disk.isScanning,
+    touch: async () => {},
+  });
+  system.timers.every(20, () => compactor.poll());
+  return { compactor, ranges, time };
+}
+
+describe('the space of deleted rows', () => {
+  it('is given back once it is a good part of the whole', async () => {
+    const { compactor, ranges, time } = compacting();
+    for (let at = 0; at < 11; at += 1) compactor.count(mb, 0);
+    await time.advance(100);
+    expect(ranges).to.deep.equal([]);
+    compactor.count(2 * mb, 0);
+    await time.advance(100);
+    expect(ranges.length).to.equal(4);
+  });
+
+  it('is left to the rows that come in their place', async () => {
+    const { compactor, ranges, time } = compacting();
+    for (let at = 0; at < 1000; at += 1) {
+      compactor.count(mb, 0);
+      compactor.count(0, mb);
+      await time.advance(10);
+    }
+    expect(ranges).to.deep.equal([]);
+  });
+
+  it('is given back when no more is deleted, even if it is little', async () => {
+    const { compactor, ranges, time } = compacting();
+    compactor.count(2 * mb, 0);
+    await time.advance(4000);
+    expect(ranges).to.deep.equal([]);
+    await time.advance(7000);
+    expect(ranges.length).to.equal(4);
+  });
+
+  it('is given back if the last of it was deleted during a long compaction', async () => {
+    const { compactor, ranges, time } = compacting({ pieceMs: 3000 });
+    compactor.count(50 * mb, 0);
+    await time.advance(100);
+    compactor.count(40 * mb, 0);
+    await time.advance(60_000);
+    expect(ranges.length).to.equal(8);
+  });
+
+  it('is reclaimed after overwrites of the same size have stopped', async () => {
+    const { compactor, ranges, time } = compacting();
+    compactor.count(50 * mb, 50 * mb);
+    await time.advance(11_000);
+    expect(ranges.length).to.equal(4);
+  });
+
+  it('is reclaimed from hints as well as records', async () => {
+    const { compactor, ranges, time } = compacting();
+    compactor.count(50 * mb, 0);
+    await time.advance(100);
+    expect(ranges.at(-1)?.to.compare(familyRange('hint').to)).to.equal(1);
+  });
+
+  it('is reclaimed on a full disk as soon as no scan holds a snapshot', async () => {
+    const disk = { isFull: true, isScanning: true };
+    const { compactor, ranges, time } = compacting({ disk });
+    compactor.count(mb, mb);
+    await time.advance(1000);
+    expect(ranges).to.deep.equal([]);
+    disk.isScanning = false;
+    await time.advance(200);
+    expect(ranges.length).to.equal(4);
+  });
+
+  it('is given back later if the disk was too full for that', async () => {
+    const { compactor, ranges, time } = compacting({
+      failures: [new StoreError('full'), new StoreError('closed')],
+    });
+    compactor.count(50 * mb, 0);
+    await time.advance(9000);
+    expect(ranges).to.deep.equal([]);
+    await time.advance(3000);
+    expect(ranges.length).to.equal(4);
+  });
+});

@@ -1,0 +1,85 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { StoreError } from '../../../lib/base/errors.ts';
+import {
+  type ElementKind,
+  elementKey,
+  elementKinds,
+  elementRange,
+  headOf,
+  isElement,
+  parseElement,
+} from '../../../lib/storage/engine/element-keys.ts';
+import { dataKey, justAbove, metaKey, parseDataKey } from '../../../lib/storage/engine/keys.ts';
+import type { Range } from '../../../lib/storage/engine/storage.ts';
+
+/** Short names of few different bytes, so that one is often the beginning of another. */
+const some = (maxLength: number) =>
+  fc
+    .array(fc.constantFrom(0, 1, 2, 0x7f, 0xfe, 0xff), { maxLength })
+    .map((array) => Buffer.from(array));
+const name = fc.oneof(some(3), some(200));
+const kind = fc.constantFrom(...(Object.keys(elementKinds) as ElementKind[]));
+const place = fc.record({
+  slot: fc.constantFrom(0, 1, 16383),
+  hash32: fc.constantFrom(0, 1, 2 ** 32 - 1),
+  db: fc.constantFrom(0, 1, 255),
+});
+const head = fc.tuple(place, name).map(([where, key]) => dataKey(where, key));
+const inside = (key: Buffer, { from, to }: Range): boolean =>
+  Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
+
+describe('the keys of elements', () => {
+  it('give back the key, the kind and the name', () => {
+    fc.assert(
+      fc.property(place, name, kind, name, (where, key, of, element) => {
+        const itsHead = dataKey(where, key);
+        const made = elementKey(itsHead, of, element);
+        expect(parseElement(made)).to.deep.equal({ kind: of, name: element });
+        expect(parseDataKey(made)).to.deep.include({ ...where, key });
+        expect(headOf(made).equals(itsHead)).to.equal(true);
+        expect([isElement(made), isElement(itsHead)]).to.deep.equal([true, false]);
+      }),
+    );
+  });
+
+  it('lie in the range of their own key and kind, and in no other', () => {
+    fc.assert(
+      fc.property(head, head, kind, kind, name, (one, other, of, asked, element) => {
+        const made = elementKey(one, of, element);
+        const isOwn = one.equals(other);
+        expect(inside(made, elementRange(other))).to.equal(isOwn);
+        expect(inside(made, elementRange(other, asked))).to.equal(isOwn && of === asked);
+        expect(inside(other, elementRange(one))).to.equal(false);
+      }),
+    );
+  });
+
+  it('lie in the order of the bytes of their names', () => {
+    fc.assert(
+      fc.property(head, kind, name, name, (of, which, a, b) => {
+        const order = Buffer.compare(a, b);
+        const made = elementKey(of, which, a);
+        expect(Buffer.compare(made, elementKey(of, which, b))).to.equal(order);
+        expect(inside(made, elementRange(of, which, { from: b }))).to.equal(order >= 0);
+        expect(inside(made, elementRange(of, which, { from: justAbove(b) }))).to.equal(order > 0);
+        expect(inside(made, elementRange(of, which, { to: b }))).to.equal(order < 0);
+      }),
+    );
+  });
+
+  it('are laid out as documented, for ever', () => {
+    const of = dataKey({ slot: 0x0102, hash32: 0x0a0b0c0d, db: 5 }, Buffer.from('kk'));
+    const made = Object.keys(elementKinds).map((each) =>
+      elementKey(of, each as ElementKind, Buffer.from('n')).toString('hex', of.length),
+    );
+    expect(made).to.deep.equal(['016e', '026e', '036e', '046e', '056e']);
+  });
+
+  it('refuse other bytes as corrupt', () => {
+    const of = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
+    for (const bad of [of, Buffer.concat([of, Buffer.of(99)]), metaKey('a name long enough')]) {
+      expect(() => parseElement(bad)).to.throw(StoreError);
+    }
+  });
+});

@@ -1,0 +1,254 @@
+/** A real full disk: needs the right to mount one, so it is skipped for anybody but root. */
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect } from 'chai';
+import { StoreError } from '../../../lib/base/errors.ts';
+import { Deferred } from '../../../lib/base/later.ts';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { dataRange } from '../../../lib/storage/engine/keys.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
+import { Store } from '../../../lib/storage/engine/store.ts';
+import { failureOf } from '../../contract/storage-contract.ts';
+import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import { LogBook, silentLog } from '../../support/logs.ts';
+
+const run = promisify(execFile);
+const system = realSystem(silentLog);
+
+/** Reports a backlog that the ballast cannot cover, so the store waits for space from outside. */
+class BackloggedStorage extends LevelStorage {
+  override async checkpointBytes(): Promise<number> {
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
+async function fillUp(path: string): Promise<void> {
+  const file = await open(path, 'w');
+  const failure = await failureOf(
+    (async () => {
+      for (;;) await file.write(Buffer.alloc(2 ** 20));
+    })(),
+  );
+  await file.close();
+  expect(failure).to.include({ code: 'ENOSPC' });
+}
+
+/** Makes empty files until the disk holds no more. */
+async function takeAllFiles(folder: string): Promise<void> {
+  const isMade = (index: number): Promise<boolean> =>
+    failureOf(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
+  for (let index = 0; await isMade(index); index += 1);
+}
+
+describe('a store on a disk that fills up', () => {
+  let directory = '';
+
+  before(async function () {
+    directory = await mkdtemp(join(tmpdir(), 'redynamo-full-'));
+    try {
+      await run('mount', ['-t', 'tmpfs', '-o', 'size=240m,nr_inodes=400', 'tmpfs', directory]);
+    } catch {
+      await rm(directory, { recursive: true });
+      directory = '';
+      this.skip(); // Only root may mount a disk small enough to fill.
+    }
+  });
+
+  afterEach(async () => {
+    for (const name of directory === '' ? [] : await readdir(directory)) {
+      await rm(join(directory, name), { recursive: true });
+    }
+  });
+
+  after(async () => {
+    if (directory === '') return;
+    await run('umount', [directory]);
+    await rm(directory, { recursive: true });
+  });
+
+  it('refuses writes, serves reads, and loses nothing once there is room', async () => {
+    let reopened = (): void => undefined;
+    const lifted = new Promise<void>((resolve) => {
+      reopened = resolve;
+    });
+    const make = (): Store =>
+      new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
+        ...storeOptions,
+        appendfsync: 'always',
+        ballastBytes: 6 * 1024 * 1024,
+        onReopened: () => reopened(),
+      });
+    let store = make();
+    await store.open();
+    let writer = new Writer(store, system);
+    await writeFile(join(directory, 'filler'), Buffer.alloc(220 * 1024 * 1024));
+    const kept: string[] = [];
+    let failure: unknown;
+    for (let index = 0; failure === undefined; index += 1) {
+      failure = await failureOf(writer.write(`k${index}`, `${index} `.repeat(2000)));
+      if (failure === undefined) kept.push(`k${index}`);
+    }
+    expect(failure).to.be.instanceOf(StoreError).and.include({ code: 'unknown' });
+    expect(kept.length).to.be.above(10);
+    expect(store.state).to.equal('fenced');
+    expect(await failureOf(writer.write('late', 'v'))).to.include({ code: 'full' });
+    expect(textOf(await store.get(keyOf('k3')))).to.equal('3 '.repeat(2000));
+
+    await rm(join(directory, 'filler'));
+    await lifted;
+    writer = new Writer(store, system);
+    for (let index = 0; index < 50; index += 1) {
+      await writer.write(`later${index}`, 'v');
+      kept.push(`later${index}`);
+    }
+    await store.close();
+    store = make();
+    expect((await store.open()).problems).to.deep.equal([]);
+    for (const name of kept) expect(await store.get(keyOf(name)), name).not.to.equal(undefined);
+    expect(await store.verified).to.deep.equal({ sound: true });
+    await store.close();
+    expect(await readdir(join(directory, 'data'))).to.include.members(['ballast', 'level']);
+  });
+
+  it('serves reads while the disk can hold no more files, whatever its free bytes', async () => {
+    const log = new LogBook();
+    const lifted = new Deferred<void>();
+    const store = new Store(
+      new BackloggedStorage(join(directory, 'data'), system),
+      realSystem(log),
+      {
+        ...storeOptions,
+        ballastBytes: 1024 * 1024,
+        onReopened: () => lifted.settle(),
+      },
+    );
+    await store.open();
+    const writer = new Writer(store, system);
+    await writer.write('kept', 'v');
+    const others = join(directory, 'others');
+    await mkdir(others);
+    await takeAllFiles(others);
+    const refusal = log.line(/no \w+ are possible yet/);
+    const value = 'v'.repeat(1024 * 1024);
+    while (store.state !== 'fenced') await failureOf(writer.write('big', value));
+    expect(await refusal).to.include('no writes');
+    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    await rm(others, { recursive: true });
+    await lifted;
+    await writer.write('late', 'v');
+    await store.close();
+  });
+
+  it('serves reads after a restart on a disk that can hold no more files', async () => {
+    const lifted = new Deferred<void>();
+    const start = async (): Promise<Store> => {
+      const engine = new BackloggedStorage(join(directory, 'data'), system);
+      const store = new Store(new BufferedStorage(engine, system), system, {
+        ...storeOptions,
+        onReopened: () => lifted.settle(),
+      });
+      await store.open();
+      return store;
+    };
+    let store = await start();
+    await new Writer(store, system).write('kept', 'v');
+    const others = join(directory, 'others');
+    await mkdir(others);
+    await store.close();
+    await takeAllFiles(others);
+    store = await start();
+    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    await rm(others, { recursive: true });
+    await lifted;
+    await new Writer(store, system).write('late', 'v');
+    expect(store.lostRecords).to.equal(0);
+    await store.close();
+  });
+
+  it('takes writes again with the room that a failed compaction holds', async () => {
+    const lifted = new Deferred<void>();
+    const store = new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
+      ...storeOptions,
+      ballastBytes: 6 * 1024 * 1024,
+      onReopened: () => lifted.settle(),
+    });
+    await store.open();
+    const writer = new Writer(store, system);
+    await writer.write('kept', 'v');
+    // No table of the map, and LevelDB removes such a file only when something else has succeeded.
+    await fillUp(join(directory, 'data', 'level', '999999.ldb'));
+    const isRefused = (index: number): Promise<boolean> =>
+      failureOf(writer.write(`k${index}`, 'v'.repeat(2000))).then((error) => error !== undefined);
+    for (let index = 0; !(await isRefused(index)); index += 1);
+    expect(store.state).to.equal('fenced');
+    await lifted;
+    await writer.write('late', 'v');
+    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    expect(store.lostRecords).to.equal(0);
+    await store.close();
+  });
+
+  it('serves reads of everything after a restart, and takes writes once there is room', async function () {
+    this.timeout(120_000);
+    let reopened = (): void => undefined;
+    const lifted = new Promise<void>((resolve) => {
+      reopened = resolve;
+    });
+    const start = async (): Promise<Store> => {
+      const engine = new BackloggedStorage(join(directory, 'data'), system);
+      const store = new Store(new BufferedStorage(engine, system), system, {
+        ...storeOptions,
+        ballastBytes: 24 * 1024 * 1024,
+        onReopened: () => reopened(),
+      });
+      await store.open();
+      return store;
+    };
+    const expectAll = async (store: Store): Promise<void> => {
+      for (const name of kept) {
+        expect(textOf(await store.get(keyOf(name)))).to.equal(name.repeat(2000));
+      }
+      const cursor = store.cursor(dataRange());
+      let count = 0;
+      for (let page = await cursor.next(100); page.length > 0; page = await cursor.next(100)) {
+        count += page.length;
+      }
+      await cursor.close();
+      // The write during which the disk failed may be there.
+      expect(count).to.be.within(kept.length, kept.length + 1);
+    };
+    const kept: string[] = [];
+    let store = await start();
+    // What is left fills enough tables for the engine to compact them, again with each opening.
+    await writeFile(join(directory, 'filler'), Buffer.alloc(144 * 1024 * 1024));
+    const writer = new Writer(store, system);
+    for (let index = 0; store.state !== 'fenced'; index += 1) {
+      const failure = await failureOf(writer.write(`k${index}`, `k${index}`.repeat(2000)));
+      if (failure === undefined) kept.push(`k${index}`);
+    }
+    expect(kept.length).to.be.above(1000);
+    await expectAll(store);
+    for (let restart = 0; restart < 2; restart += 1) {
+      await store.close();
+      // Whatever room there is, another program takes it.
+      await fillUp(join(directory, `more${restart}`));
+      store = await start();
+      expect(store.state).to.equal('fenced');
+      expect(await failureOf(new Writer(store, system).write('late', 'v'))).to.include({
+        code: 'full',
+      });
+      await expectAll(store);
+    }
+    for (const name of ['filler', 'more0', 'more1']) await rm(join(directory, name));
+    await lifted;
+    await new Writer(store, system).write('late', 'late'.repeat(2000));
+    kept.push('late');
+    await expectAll(store);
+    expect(store.lostRecords).to.equal(0);
+    await store.close();
+  });
+});

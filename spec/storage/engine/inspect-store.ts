@@ -1,0 +1,53 @@
+/**
+ * Opens the stores in the directories it is given, waits for the verdict and reads everything; one
+ * line of JSON each. A process of its own, because damage can make the engine abort.
+ */
+import { StoreError } from '../../../lib/base/errors.ts';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { Store } from '../../../lib/storage/engine/store.ts';
+import { keyOf, storeOptions, textOf } from '../../contract/store-contract.ts';
+import { silentLog } from '../../support/logs.ts';
+
+export const recordsCount = 3000;
+export const valueAt = (index: number): string => `value ${index} `.repeat(5);
+
+export interface Outcome {
+  readonly opened: boolean;
+  readonly sound: boolean;
+  readonly problems: number;
+  /** Records that are said not to exist. */
+  readonly missing: number;
+  /** Records with another value than the one written. */
+  readonly wrong: number;
+}
+
+export const refused: Outcome = { opened: false, sound: false, problems: 1, missing: 0, wrong: 0 };
+
+async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
+  const system = realSystem(silentLog);
+  const storage = new LevelStorage(directory, system, { salvages });
+  const store = new Store(storage, system, storeOptions);
+  const report = await store.open().catch(storeErrorOnly);
+  if (report === undefined) return refused;
+  const { sound } = await store.verified;
+  let missing = 0;
+  let wrong = 0;
+  for (let index = 0; index < recordsCount; index += 1) {
+    const read = (async () => textOf(await store.get(keyOf(`k${index}`))) ?? 'missing')();
+    const found = await read.catch(storeErrorOnly);
+    if (found === 'missing') missing += 1;
+    else if (found !== undefined && found !== valueAt(index)) wrong += 1;
+  }
+  await store.close();
+  return { opened: true, sound, problems: report.problems.length, missing, wrong };
+}
+
+function storeErrorOnly(error: unknown): undefined {
+  if (!(error instanceof StoreError)) throw error;
+}
+
+const [, script, salvages, ...directories] = process.argv;
+for (const directory of script === import.meta.filename ? directories : []) {
+  console.log(JSON.stringify(await inspect(directory, salvages === 'true')));
+}

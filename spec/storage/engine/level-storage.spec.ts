@@ -1,0 +1,71 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { ClassicLevel } from 'classic-level';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { type StorageRig, storageContract } from '../../contract/storage-contract.ts';
+import { storeContract } from '../../contract/store-contract.ts';
+import { silentLog } from '../../support/logs.ts';
+
+async function levelRig(): Promise<StorageRig & { readonly directory: string }> {
+  const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
+  const system = realSystem(silentLog);
+  const storage = new LevelStorage(join(directory, 'data'), system);
+  return {
+    directory,
+    storage,
+    other: new LevelStorage(join(directory, 'data'), system),
+    system,
+    run: async (work) => work,
+    end: async () => {
+      await storage.close();
+      await rm(directory, { recursive: true });
+    },
+  };
+}
+
+storageContract('LevelStorage', levelRig);
+storeContract('LevelStorage', levelRig);
+
+describe('a slow disk', () => {
+  it('is read in the background, but for what is urgent', async () => {
+    const { directory, system, end } = await levelRig();
+    let nowMs = 0;
+    const clock = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => nowMs++ };
+    const storage = new LevelStorage(join(directory, 'slow'), { ...system, clock });
+    const key = Buffer.from('key');
+    try {
+      await storage.open();
+      await storage.batch([{ key, row: key }], false);
+      const usual = Array.from({ length: 20 }, () => storage.get(key));
+      const urgent = Array.from({ length: 20 }, () => storage.get(key, true));
+      await Promise.all(usual);
+      expect(usual.at(-1)).to.be.a('promise');
+      expect(urgent).to.deep.equal(Array(20).fill(key));
+    } finally {
+      await storage.close();
+      await end();
+    }
+  });
+});
+
+describe('an empty row', () => {
+  it('is not empty in LevelDB, whose binding never frees the copy of an empty value', async () => {
+    const rig = await levelRig();
+    const key = Buffer.from('a');
+    await rig.storage.open();
+    await rig.storage.batch([{ key, row: Buffer.alloc(0) }], false);
+    expect(await rig.storage.get(key)).to.have.length(0);
+    const { directory } = rig;
+    await rig.storage.close();
+    const level = new ClassicLevel<Buffer, Buffer>(join(directory, 'data', 'level'), {
+      keyEncoding: 'buffer',
+      valueEncoding: 'buffer',
+    });
+    expect(await level.get(key)).to.have.length(1);
+    await level.close();
+    await rig.end();
+  });
+});

@@ -1,0 +1,192 @@
+/** What LevelDB's MANIFEST says, and how little is needed to say it. */
+import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { EngineWriter } from '../../../lib/storage/engine/level/engine-bytes.ts';
+import { checkEngine } from '../../../lib/storage/engine/level/engine-check.ts';
+import {
+  blockBytes,
+  EngineLogReader,
+  logOf,
+} from '../../../lib/storage/engine/level/engine-log.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { Manifest, tags } from '../../../lib/storage/engine/level/manifest.ts';
+import { failureOf, put } from '../../contract/storage-contract.ts';
+import { LogBook } from '../../support/logs.ts';
+
+function read(log: Buffer, pieceBytes = log.length): Manifest {
+  const manifest = new Manifest();
+  for (let at = 0; at < log.length; at += pieceBytes) {
+    manifest.take(log.subarray(at, at + pieceBytes));
+  }
+  return manifest;
+}
+
+function internalKey(name: string): Buffer {
+  return Buffer.from(name.padEnd(28, '.'));
+}
+
+function came(edit: EngineWriter, level: number, number: number): void {
+  edit.varint(tags.tableCame).varint(level).varint(number).varint(1_060_000);
+  edit.string(internalKey(`a${number}`)).string(internalKey(`b${number}`));
+}
+
+function left(edit: EngineWriter, level: number, number: number): void {
+  edit.varint(tags.tableLeft).varint(level).varint(number);
+}
+
+describe('the log of an engine', () => {
+  it('gives back its records, read whole or block by block', () => {
+    const lengths = fc.oneof(
+      fc.integer({ min: 0, max: 40 }),
+      fc.integer({ min: blockBytes - 20, max: blockBytes + 20 }),
+      fc.constant(3 * blockBytes),
+    );
+    fc.assert(
+      fc.property(fc.array(lengths, { maxLength: 12 }), (sizes) => {
+        const records = sizes.map((size, index) => Buffer.alloc(size, index + 1));
+        const log = logOf(records);
+        for (const pieceBytes of [blockBytes, 2 * blockBytes, log.length + 1]) {
+          const reader = new EngineLogReader();
+          const found: Buffer[] = [];
+          for (let at = 0; at < log.length; at += pieceBytes) {
+            found.push(...reader.records(log.subarray(at, at + pieceBytes)));
+          }
+          expect(found.map((record) => record.length)).to.deep.equal(sizes);
+          expect(Buffer.concat(found).equals(Buffer.concat(records))).to.equal(true);
+        }
+      }),
+      { numRuns: 50 },
+    );
+  });
+});
+
+describe('a MANIFEST', () => {
+  it('says the same in one edit', () => {
+    const level = fc.integer({ min: 0, max: 6 });
+    const number = fc.integer({ min: 1, max: 9 });
+    const step = fc.oneof(
+      fc.tuple(fc.constant('came' as const), level, number),
+      fc.tuple(fc.constant('left' as const), level, number),
+      fc.tuple(fc.constant('pointer' as const), level, number),
+      fc.tuple(fc.constant('next' as const), level, number),
+    );
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+        const live = new Set<number>();
+        const records = steps.map(([what, of, which]) => {
+          const edit = new EngineWriter();
+          if (what === 'came') came(edit, of, which);
+          else if (what === 'left') left(edit, of, which);
+          else if (what === 'next') edit.varint(tags.nextFile).varint(which * 2 ** 40);
+          else
+            edit
+              .varint(tags.compactPointer)
+              .varint(of)
+              .string(internalKey(`${which}`));
+          if (what === 'came') live.add(which);
+          if (what === 'left') live.delete(which);
+          return edit.bytes;
+        });
+        const manifest = read(logOf(records));
+        const numbers = manifest.tables.map((table) => table.number);
+        expect(numbers).to.have.members([...live]);
+        const again = read(manifest.compacted);
+        expect(again.tables).to.deep.equal(manifest.tables);
+        expect(again.compacted.equals(manifest.compacted)).to.equal(true);
+      }),
+    );
+  });
+});
+
+describe('a map that is too large to be read at each start', () => {
+  it('is refused if a table is missing or has another length', async () => {
+    const edit = new EngineWriter();
+    for (const tag of [tags.logNumber, tags.nextFile, tags.lastSequence])
+      edit.varint(tag).varint(1);
+    for (let table = 1; table <= 600; table += 1) came(edit, 1, table);
+    const small = new Map([
+      ['CURRENT', Buffer.from('MANIFEST-000001\n')],
+      ['MANIFEST-000001', logOf([edit.bytes])],
+    ]);
+    const openingWith = (bytes: number | undefined): Promise<unknown> => {
+      const files = {
+        names: async () => [],
+        read: async (name: string) => small.get(name),
+        size: async (name: string) => (name === '000600.ldb' ? bytes : 1_060_000),
+      };
+      return checkEngine(files, { wanted: false, stoppedCleanly: false }).catch(String);
+    };
+    expect(await openingWith(1_060_000)).to.equal(undefined);
+    expect(await openingWith(1_059_999)).to.match(/000600.ldb is damaged \(its length is wrong\)/);
+    expect(await openingWith(undefined)).to.match(/000600.ldb is damaged \(it is missing\)/);
+  });
+});
+
+/** Tables that came and went, as months of compaction leave them behind. */
+async function grow(path: string): Promise<void> {
+  const records = [...new EngineLogReader().records(await readFile(path))];
+  const rounds = 40_000;
+  const tablesEach = 6;
+  let next = 1000;
+  for (let round = 0; round <= rounds; round += 1) {
+    const edit = new EngineWriter();
+    for (let table = 0; table < tablesEach; table += 1, next += 1) {
+      if (round > 0) left(edit, 2, next - tablesEach);
+      if (round < rounds) came(edit, 2, next);
+    }
+    records.push(edit.bytes);
+  }
+  records.push(new EngineWriter().varint(tags.nextFile).varint(next).bytes);
+  await writeFile(path, logOf(records));
+}
+
+describe('a start that finds a MANIFEST of months', () => {
+  let home: string;
+  let log: LogBook;
+  const storage = (): LevelStorage => new LevelStorage(home, realSystem(log));
+  const manifest = async (): Promise<string> => {
+    const current = await readFile(join(home, 'level', 'CURRENT'), 'latin1');
+    return join(home, 'level', current.trimEnd());
+  };
+
+  beforeEach(async () => {
+    home = await mkdtemp(join(tmpdir(), 'redynamo-'));
+    log = new LogBook();
+    for (const name of ['a', 'b']) {
+      const earlier = storage();
+      await earlier.open();
+      await earlier.batch([put(name, `${name} is here`)], true);
+      await earlier.close();
+    }
+  });
+
+  afterEach(() => rm(home, { recursive: true }));
+
+  it('says so, shortens it, and finds everything', async () => {
+    await grow(await manifest());
+    expect((await stat(await manifest())).size).to.be.above(16 * 1024 * 1024);
+    const opened = storage();
+    expect(await opened.open()).to.deep.equal({ created: false, dropped: [] });
+    expect(log.warnings).to.have.length(1);
+    expect(log.warnings[0]).to.include('the MANIFEST of the storage is large');
+    for (const name of ['a', 'b']) {
+      expect(String(await opened.get(Buffer.from(name)))).to.equal(`${name} is here`);
+    }
+    await opened.close();
+    expect((await stat(await manifest())).size).to.be.below(1000);
+  });
+
+  it('leaves it alone if another process has the storage open', async () => {
+    const running = storage();
+    await running.open();
+    await grow(await manifest());
+    const before = await stat(await manifest());
+    expect(await failureOf(storage().open())).to.include({ code: 'locked' });
+    expect(await stat(await manifest())).to.deep.include({ ino: before.ino, size: before.size });
+    await running.close();
+  });
+});

@@ -1,0 +1,53 @@
+import { expect } from 'chai';
+import { StoreError } from '../../../lib/base/errors.ts';
+import { CommitLog } from '../../../lib/storage/engine/log/commit-log.ts';
+import { Mover } from '../../../lib/storage/engine/log/mover.ts';
+import { ObjectBuffer } from '../../../lib/storage/engine/log/object-buffer.ts';
+import { SimStorage } from '../../sim/sim-storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+/** A log whose files cannot be removed; a loop around its syncs ends here instead of never. */
+class StuckLog extends CommitLog {
+  syncs = 0;
+  override async sync(): Promise<void> {
+    this.syncs += 1;
+    if (this.syncs > 100) throw new Error('it syncs for ever');
+    await super.sync();
+  }
+  override forget(): Promise<void> {
+    return Promise.reject(new StoreError('io', 'EMFILE: too many open files'));
+  }
+}
+
+describe('rows on their way to the engine', () => {
+  it('stay where they are once anything has failed, and the failure is told once', async () => {
+    const time = new VirtualTime(7);
+    const { crc32 } = time.system(() => true).hashes;
+    const engine = new SimStorage(time.timers(), time.random);
+    const buffer = new ObjectBuffer(2 ** 12, 1);
+    const log = new StuckLog(engine.files, crc32, 100);
+    const failures: StoreError[] = [];
+    const mover = new Mover(engine, buffer, log, {
+      crc32,
+      frame: 0,
+      chunkBytes: 100,
+      onFailure: (error) => failures.push(error),
+    });
+    await time.run(engine.open());
+    for (let row = 0; row < 20; row += 1) {
+      const frame = buffer.add([{ key: Buffer.of(row), row: Buffer.alloc(100) }]);
+      if (frame !== undefined) await time.run(log.append(frame));
+      buffer.publish();
+    }
+    const reached = mover.reached().then(
+      () => 'moved',
+      (error: unknown) => String(error),
+    );
+    expect(await time.run(reached)).to.match(/EMFILE/);
+    await time.run(mover.stop(new StoreError('closed')));
+    await time.run(new Promise<void>((later) => time.timers().after(1000, later)));
+    expect(failures).to.have.length(1);
+    expect(buffer.usedBytes).to.be.above(0);
+    expect(log.syncs).to.be.below(10);
+  });
+});

@@ -1,0 +1,119 @@
+import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { readableEntries, tableOf } from '../../../lib/storage/engine/level/salvaged-table.ts';
+import { Store } from '../../../lib/storage/engine/store.ts';
+import { storeOptions, Writer } from '../../contract/store-contract.ts';
+import { SeededRandom } from '../../sim/seeded-random.ts';
+import { silentLog } from '../../support/logs.ts';
+import { inspectInChild } from './inspect-child.ts';
+import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts';
+
+const system = realSystem(silentLog);
+
+describe('a storage that is opened with what can be read', () => {
+  let home: string;
+  let copies = 0;
+
+  /** Each opening leaves a table; the last one has the newest values. */
+  before(async () => {
+    home = await mkdtemp(join(tmpdir(), 'redynamo-'));
+    const rows = new Map<string, Buffer>();
+    for (const round of ['oldest', 'older', '']) {
+      const store = new Store(new LevelStorage(join(home, 'data'), system), system, storeOptions);
+      await store.open();
+      const writer = new Writer(store, system, rows);
+      for (let index = 0; index < recordsCount; index += 1) {
+        writer.write(`k${index}`, round || valueAt(index));
+      }
+      await store.sync();
+      await store.verified;
+      await store.close({ epoch: 1, lastStamp: 1 });
+    }
+    const last = new Store(new LevelStorage(join(home, 'data'), system), system, storeOptions);
+    await last.open();
+    await last.close({ epoch: 1, lastStamp: 1 });
+  });
+
+  after(() => rm(home, { recursive: true }));
+
+  async function damaged(
+    pattern: RegExp,
+    damage: (path: string) => Promise<void>,
+  ): Promise<string> {
+    copies += 1;
+    const directory = join(home, `copy${copies}`);
+    await cp(join(home, 'data'), directory, { recursive: true });
+    const level = join(directory, 'level');
+    const names = (await readdir(level)).filter((name) => pattern.test(name));
+    expect(names).not.to.have.length(0);
+    for (const name of names) await damage(join(level, name));
+    return directory;
+  }
+
+  /** What comes of those that are refused otherwise, now and at the next opening. */
+  async function salvaged(
+    directories: readonly string[],
+  ): Promise<readonly (readonly Outcome[])[]> {
+    const { outcomes: plain } = await inspectInChild(directories);
+    const damagedOnes = directories.filter((_, at) => plain[at]?.opened === false);
+    const twice = damagedOnes.flatMap((directory) => [directory, directory]);
+    const { signal, outcomes } = await inspectInChild(twice, true);
+    expect(signal).to.equal(null);
+    expect(outcomes.every(({ opened }) => opened)).to.equal(true);
+    return damagedOnes.map((_, at) => outcomes.slice(2 * at, 2 * at + 2));
+  }
+
+  it('has all newest values without MANIFEST or CURRENT, and is sound at the next opening', async () => {
+    const directories: string[] = [];
+    for (const pattern of [/^MANIFEST/, /^CURRENT$/]) {
+      for (const damage of [rm, (path: string) => truncate(path, 0)]) {
+        directories.push(await damaged(pattern, damage));
+      }
+    }
+    const found = await salvaged(directories);
+    expect(found).to.have.length(4);
+    for (const [first, next] of found) {
+      expect(first).to.include({ missing: 0, wrong: 0, sound: false });
+      expect(next).to.include({ missing: 0, wrong: 0, sound: true });
+    }
+  });
+
+  /** Where the newest value is lost, an older one may be there. */
+  const lostOf = ({ missing, wrong }: Outcome): number => missing + wrong;
+
+  it('has what comes before a long stretch of zeros in a table', () => {
+    const key = Buffer.from('key\x01\x05\0\0\0\0\0\0', 'latin1');
+    const entries = [{ key, value: Buffer.from('value') }];
+    const table = Buffer.concat([tableOf(entries).subarray(0, -20), Buffer.alloc(2 ** 20)]);
+    expect(readableEntries(table)).to.deep.equal(entries);
+  });
+
+  it('misses a few records of a table with flipped bits, and says so', async () => {
+    const random = new SeededRandom(1);
+    const flip = async (path: string): Promise<void> => {
+      const bytes = await readFile(path);
+      const at = random.below(bytes.length);
+      bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
+      await writeFile(path, bytes);
+    };
+    const directories: string[] = [];
+    for (let count = 0; count < 8; count += 1) directories.push(await damaged(/\.ldb$/, flip));
+    const found = await salvaged(directories);
+    expect(found).not.to.have.length(0);
+    for (const [first = refused] of found) {
+      expect(first.sound).to.equal(false);
+      expect(lostOf(first)).to.be.below(recordsCount / 10);
+    }
+  });
+
+  it('has what comes before the end of a table that was cut off', async () => {
+    const halve = async (path: string) => truncate(path, (await readFile(path)).length >> 1);
+    const [[first = refused] = []] = await salvaged([await damaged(/\.ldb$/, halve)]);
+    expect(first.sound).to.equal(false);
+    expect(lostOf(first)).to.be.within(1, recordsCount - 1);
+  });
+});

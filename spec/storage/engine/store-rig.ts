@@ -1,0 +1,66 @@
+/** A simulated disk and the processes that use it one after the other. */
+
+import type { OpenReport } from '../../../lib/storage/engine/first-open.ts';
+import {
+  BufferedStorage,
+  type BufferedStorageOptions,
+} from '../../../lib/storage/engine/log/buffered-storage.ts';
+import { Store, type StoreOptions } from '../../../lib/storage/engine/store.ts';
+import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import { SimStorage } from '../../sim/sim-storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+export interface StoreRigOptions extends Partial<StoreOptions> {
+  /** For a commit log before the disk; without them the store writes to that itself. */
+  readonly buffered?: BufferedStorageOptions | undefined;
+}
+
+export class StoreRig {
+  readonly time: VirtualTime;
+  readonly disk: SimStorage;
+  readonly #options: StoreRigOptions;
+  #life = 0;
+  store: Store;
+  writer: Writer;
+
+  constructor(seed: number, options: StoreRigOptions = {}) {
+    this.time = new VirtualTime(seed);
+    this.disk = new SimStorage(this.time.timers(), this.time.random);
+    this.#options = options;
+    [this.store, this.writer] = this.#process();
+  }
+
+  run<T>(work: PromiseLike<T> | T): Promise<T> {
+    return this.time.run(work);
+  }
+
+  /** A new process, and what it finds. */
+  async start(): Promise<OpenReport> {
+    const rows = this.writer.rows;
+    [this.store, this.writer] = this.#process(rows);
+    return this.run(this.store.open());
+  }
+
+  crash(kind: 'process' | 'power'): void {
+    this.#life += 1;
+    this.disk.crash(kind);
+  }
+
+  async sound(): Promise<boolean> {
+    return (await this.run(this.store.verified)).sound;
+  }
+
+  async read(name: string): Promise<string | undefined> {
+    return textOf(await this.run(this.store.get(keyOf(name))));
+  }
+
+  #process(rows?: ReadonlyMap<string, Buffer>): [Store, Writer] {
+    const life = this.#life;
+    const system = this.time.system(() => life === this.#life);
+    const { buffered } = this.#options;
+    const storage =
+      buffered === undefined ? this.disk : new BufferedStorage(this.disk, system, buffered);
+    const store = new Store(storage, system, { ...storeOptions, ...this.#options });
+    return [store, new Writer(store, system, rows)];
+  }
+}

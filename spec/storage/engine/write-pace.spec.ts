@@ -1,0 +1,42 @@
+import { expect } from 'chai';
+import { WritePace } from '../../../lib/storage/engine/level/write-pace.ts';
+
+const megabyte = 1e6;
+
+function pauseAfter(tables: number, megabytes = 1): number {
+  const pace = new WritePace(() => tables);
+  let pauseMs = 0;
+  for (let at = 0; at < megabytes * 10; at += 1) {
+    pace.wrote(megabyte / 10);
+    pauseMs += pace.takePause();
+  }
+  return pauseMs;
+}
+
+describe('the pace of writes', () => {
+  it('is free while the engine has little to merge', () => {
+    for (const tables of [0, 1, 2, 3]) expect(pauseAfter(tables, 100)).to.equal(0);
+  });
+
+  it('falls with every table more, long before the engine stops all writers at twelve', () => {
+    const pauses = [4, 5, 6, 7, 8, 9, 10, 11].map((tables) => pauseAfter(tables, 30));
+    expect(pauses).to.deep.equal([...pauses].sort((a, b) => a - b));
+    expect(new Set(pauses).size).to.equal(pauses.length);
+    expect(pauses[0]).to.be.greaterThan(0);
+  });
+
+  it('asks for each pause once, and counts tables once in a while', () => {
+    let counted = 0;
+    const pace = new WritePace(() => {
+      counted += 1;
+      return 11;
+    });
+    for (let at = 0; at < 100; at += 1) pace.wrote(1000);
+    expect(counted).to.equal(0);
+    expect(pace.takePause()).to.equal(0);
+    pace.wrote(megabyte);
+    expect(counted).to.equal(1);
+    expect(pace.takePause()).to.be.greaterThan(0);
+    expect(pace.takePause()).to.equal(0);
+  });
+});

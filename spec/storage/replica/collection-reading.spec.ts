@@ -1,0 +1,46 @@
+import { expect } from 'chai';
+import { nothing } from '../../../lib/base/later.ts';
+import { plainSibling } from '../../../lib/model/causal/record.ts';
+import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
+import { noActors } from '../../../lib/storage/records/actor-rule.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { standingOf } from '../../../lib/storage/records/standing.ts';
+import { sealStored } from '../../../lib/storage/records/stored-record.ts';
+import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
+import { CollectionReading } from '../../../lib/storage/replica/collections/collection-reading.ts';
+import { placeOf, ReplicaRig } from './replica-rig.ts';
+
+describe('the reading of a collection', () => {
+  it('takes over many changes in steps, and those that come between them last', async () => {
+    const rig = await ReplicaRig.started(1);
+    const head = placeOf('hash');
+    const collection = new Collection(0);
+    const fields = collection.of(elementKinds.hash);
+    let stamp = 0;
+    const write = (name: string, value: string): void => {
+      stamp += 1;
+      const place = placeOfElement(head, 'hash', name);
+      const dot = { actor: 8, stamp };
+      const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from(value))] };
+      const stored = { ...standingOf(record, 0), mine: noActors, record };
+      const row = sealStored(place.storageKey, stored, rig.time.system().hashes.crc32);
+      reading.elementChanged(place, row, undefined);
+    };
+    let takenInSteps = 0;
+    const inTurns = async (steps: Iterable<void>): Promise<void> => {
+      for (const _ of steps) {
+        takenInSteps = fields.size;
+        if (takenInSteps === 2000) for (const name of ['0', '2999']) write(name, 'later');
+      }
+    };
+    const ports = { inTurns, readsLarge: nothing, damaged: nothing };
+    const reading = new CollectionReading(rig.store, ports, head, collection);
+    const read = reading.read([]);
+    for (let name = 0; name < 3000; name += 1) write(`${name}`, 'first');
+    expect(await rig.run(read)).to.equal(collection);
+    expect(takenInSteps).to.equal(3000);
+    const values = ['0', '1', '2999'].map((name) => fields.get(name));
+    expect(values).to.deep.equal(['later', 'first', 'later']);
+    await rig.end();
+  });
+});

@@ -1,0 +1,75 @@
+import { expect } from 'chai';
+import { plainSibling } from '../../../lib/model/causal/record.ts';
+import type { Store } from '../../../lib/storage/engine/store.ts';
+import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import type { Collection } from '../../../lib/storage/replica/collections/collection.ts';
+import {
+  Collections,
+  type CollectionsOptions,
+} from '../../../lib/storage/replica/collections/collections.ts';
+import { placeOf, ReplicaRig } from './replica-rig.ts';
+
+const bytesMax = 100_000;
+
+/** Nothing is stored, so a collection that was forgotten is found anew, without elements. */
+function emptyCollections(): Collections {
+  const flushed = FlushStamps.none(1);
+  const options: Partial<CollectionsOptions> = {
+    bytesMax,
+    flushed: () => flushed,
+    mayHoldElements: () => false,
+  };
+  return new Collections({} as Store, options as CollectionsOptions);
+}
+
+function use(collections: Collections, name: string, elements: number): Collection | undefined {
+  const head = placeOf(name);
+  const collection = collections.find(head, undefined);
+  for (let n = 0; n < elements; n += 1) collection?.of(1).set(`${n}`, 'x');
+  collections.elementChanged(placeOfElement(head, 'hash', Buffer.from('none')), undefined);
+  return collection;
+}
+
+describe('collections in memory', () => {
+  it('one that needs more than the share of all stays while others come', () => {
+    const collections = emptyCollections();
+    const large = use(collections, 'large', 2000);
+    expect(collections.bytes).to.be.above(2 * bytesMax);
+    for (let n = 0; n < 20; n += 1) use(collections, `small:${n}`, 1);
+    expect(use(collections, 'large', 0)).to.equal(large);
+  });
+
+  it('it goes once others fill the share and it is not used', () => {
+    const collections = emptyCollections();
+    const large = use(collections, 'large', 2000);
+    for (let n = 0; n < 1000; n += 1) use(collections, `small:${n}`, 1);
+    expect(collections.bytes).to.be.below(bytesMax + 2000);
+    expect(use(collections, 'large', 0)).not.to.equal(large);
+  });
+
+  it('those that are used stay before others, within the share', () => {
+    const collections = emptyCollections();
+    const used = use(collections, 'used', 100);
+    for (let n = 0; n < 1000; n += 1) {
+      use(collections, `small:${n}`, 1);
+      expect(use(collections, 'used', 0)).to.equal(used);
+    }
+    expect(collections.bytes).to.be.below(bytesMax + 2000);
+  });
+
+  it('keep the place of their last element only until that is committed', async () => {
+    const rig = await ReplicaRig.started(1);
+    const { drafts, elements } = rig.replica;
+    const head = placeOf('session');
+    await rig.run(elements.collections.load(head, undefined));
+    const place = placeOfElement(head, 'hash', Buffer.from('seen'));
+    const dot = { actor: 8, stamp: 5 };
+    const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
+    const latest = () => elements.collections.glance(head)?.latest;
+    const decided = () => expect(latest()).to.equal(place);
+    await rig.run(drafts.absorb([{ place, record }], decided, 'peer'));
+    expect([elements.collections.countOf(head), latest()]).to.deep.equal([1, undefined]);
+    await rig.end();
+  });
+});

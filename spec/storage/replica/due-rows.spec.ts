@@ -1,0 +1,36 @@
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { agendaKey } from '../../../lib/storage/engine/keys.ts';
+import type { Range } from '../../../lib/storage/engine/storage.ts';
+import type { Store } from '../../../lib/storage/engine/store.ts';
+import { DueRows } from '../../../lib/storage/replica/due-rows.ts';
+import { placeOf } from './replica-rig.ts';
+
+const rowsCount = 2500;
+
+describe('the rows of an agenda', () => {
+  it('are shown in their order, and no cursor is open meanwhile', async () => {
+    const keys = Array.from({ length: rowsCount }, (_, index) =>
+      agendaKey('expired', 1000 + index, placeOf(`key:${index}`).storageKey),
+    );
+    let open = 0;
+    const cursor = ({ from, to }: Range) => {
+      const rest = keys.filter((key) => key.compare(from) >= 0 && key.compare(to) < 0);
+      open += 1;
+      return {
+        next: async (count: number) =>
+          rest.splice(0, count).map((key) => ({ key, value: emptyBytes })),
+        close: async () => {
+          open -= 1;
+        },
+      };
+    };
+    const seen: Buffer[] = [];
+    await new DueRows({ cursor } as unknown as Store, 'expired', 1000).each(5000, async (some) => {
+      expect(open).to.equal(0);
+      seen.push(...some);
+      return true;
+    });
+    expect(seen).to.deep.equal(keys);
+  });
+});

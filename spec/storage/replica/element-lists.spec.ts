@@ -1,0 +1,172 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { nothing } from '../../../lib/base/later.ts';
+import { plainSibling } from '../../../lib/model/causal/record.ts';
+import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
+import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
+import { ElementLists, listedMax } from '../../../lib/storage/replica/rows/element-lists.ts';
+import { readPage } from '../../../lib/storage/replica/rows/row-pages.ts';
+import { placeOf, ReplicaRig } from './replica-rig.ts';
+
+const actor = 8;
+
+const elementOf = (key: string, name: unknown): Place =>
+  placeOfElement(placeOf(key), 'set', Buffer.from(`${name}`));
+
+function write({ replica }: ReplicaRig, key: string, name: unknown, stamp: number) {
+  const dot = { actor, stamp };
+  const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
+  return replica.absorb(elementOf(key, name), record);
+}
+
+const deleteUpTo = ({ replica }: ReplicaRig, key: string, stamp: number) =>
+  replica.absorb(placeOf(key), { vv: [{ actor, stamp }], siblings: [] });
+
+const deadOf = ({ replica, store, time }: ReplicaRig): DeadElements =>
+  new DeadElements(replica, store, time.system(), () => false);
+
+describe('the lists of elements', () => {
+  it('end where a key has too many, and take no more than their memory', () => {
+    const lists = new ElementLists(100_000);
+    const keys = Array.from({ length: 2000 }, (_, at) => `key ${at}`);
+    lists.begin(placeOf('in use'));
+    for (const key of keys) {
+      lists.begin(placeOf(key));
+      for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'), 50);
+    }
+    expect(keys.filter((key) => lists.countOf(placeOf(key)) === 1)).to.have.length.within(150, 500);
+    for (let name = 1; name < listedMax; name += 1) lists.add(elementOf('in use', name), 50);
+    expect(lists.countOf(placeOf('in use'))).to.equal(listedMax);
+    lists.add(elementOf('in use', 'one more'), 50);
+    expect(lists.countOf(placeOf('in use'))).to.equal(undefined);
+  });
+
+  it('are long only with small rows', () => {
+    const lists = new ElementLists(1e6);
+    lists.learn(placeOf('queue'))([], true);
+    for (let name = 0; name < 2 * listedMax; name += 1) lists.add(elementOf('queue', name), 50);
+    expect(lists.countOf(placeOf('queue'))).to.equal(2 * listedMax);
+    lists.add(elementOf('queue', 'large'), 100_000);
+    expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
+  });
+
+  it('are not learnt of a large key, also if its rows go meanwhile', () => {
+    const lists = new ElementLists(1e6);
+    const learnt = lists.learn(placeOf('large'));
+    for (let name = 0; name <= 20_000; name += 1) {
+      const element = elementOf('large', name);
+      learnt([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
+      lists.remove(element);
+    }
+    expect(lists.countOf(placeOf('large'))).to.equal(undefined);
+  });
+
+  it('name every stored element, whatever comes while they are read and commits fail', async () => {
+    const does = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
+    const step = fc.record({ does, name: fc.nat(4), ms: fc.nat(2) });
+    const head = placeOf('cart');
+    const holds = fc.asyncProperty(
+      fc.nat(),
+      fc.array(step, { size: '+1' }),
+      async (seed, steps) => {
+        const rig = await ReplicaRig.started(seed);
+        const { replica, store, disk, time } = rig;
+        const dead = deadOf(rig);
+        for (const [at, { does, name, ms }] of steps.entries()) {
+          const deeds = {
+            add: () => write(rig, 'cart', name, at + 1),
+            drop: () => replica.upkeep.remove(elementOf('cart', name)),
+            read: () => dead.removeOf(head),
+            forget: () => replica.rows.lists.clear(),
+            fail: () => (name === 0 ? disk.failBatches++ : 0),
+            wait: () => undefined,
+          };
+          (async () => deeds[does]())().catch(nothing);
+          if (does === 'wait') await time.advance(ms);
+        }
+        await time.advance(100);
+        await rig.awaitFenceLifted();
+        const listed = replica.rows.lists.placesOf(head)?.map(({ id }) => id);
+        const { rows } = await rig.run(readPage(store, elementRange(head.storageKey), 10));
+        const stored = rows.map(({ key }) => key.toString('latin1'));
+        expect(listed ?? stored).to.include.members(stored);
+        expect(replica.rows.mayHoldElements(head) || stored.length === 0).to.equal(true);
+      },
+    );
+    await fc.assert(holds, { numRuns: 300 });
+  });
+});
+
+describe('a queue whose rows were searched once', () => {
+  it('needs no cursor any more, however many come and go', async () => {
+    const rig = await ReplicaRig.started(1);
+    const { replica, store } = rig;
+    const dead = deadOf(rig);
+    const [each, head] = [listedMax + 10, placeOf('queue')];
+    const cursors: number[] = [];
+    const cursor = store.cursor.bind(store);
+    const push = (round: number) => {
+      const stamps = Array.from({ length: each }, (_, at) => round * each + at + 1);
+      return rig.run(Promise.all(stamps.map((stamp) => write(rig, 'queue', stamp, stamp))));
+    };
+    await push(0);
+    for (const round of [1, 2, 3, 4]) {
+      await push(round);
+      await rig.run(deleteUpTo(rig, 'queue', round * each));
+      store.cursor = (range) => {
+        cursors.push(round);
+        return cursor(range);
+      };
+      expect(await rig.run(dead.removeOf(head))).to.equal(false);
+      store.cursor = cursor;
+      expect([store.records, replica.rows.lists.countOf(head)]).to.deep.equal([each + 1, each]);
+    }
+    expect(new Set(cursors)).to.deep.equal(new Set([1]));
+    await rig.end();
+  });
+});
+
+describe('small keys that end', () => {
+  const keys = Array.from({ length: 100 }, (_, at) => `job ${at}`);
+
+  /** The cost of reading their elements, removing them, and making sure that none is left. */
+  async function costOfEnding(before: (rig: ReplicaRig) => Promise<void>) {
+    const rig = await ReplicaRig.started(1);
+    await rig.time.advance(1000);
+    await rig.run(Promise.all(keys.flatMap((key) => [1, 2, 3].map((n) => write(rig, key, n, n)))));
+    await before(rig);
+    await rig.run(Promise.all(keys.map((key) => deleteUpTo(rig, key, 3))));
+    const { replica, store, disk } = rig;
+    const cost = { cursors: 0, commits: 0 };
+    const cursor = store.cursor.bind(store);
+    store.cursor = (range) => {
+      cost.cursors += 1;
+      return cursor(range);
+    };
+    disk.onBatch = () => {
+      cost.commits += 1;
+    };
+    const dead = deadOf(rig);
+    const heads = keys.map((key) => placeOf(key));
+    const seen = await rig.run(Promise.all(heads.map((head) => dead.seenBelow(head))));
+    expect(seen).to.deep.equal(heads.map(() => [{ actor, stamp: 3 }]));
+    for (const head of heads) replica.elements.noteEmptied(head);
+    await rig.run(dead.removeAll(() => false, nothing));
+    expect(store.records).to.equal(keys.length);
+    for (const head of [...heads, ...heads]) expect(await dead.removeOf(head)).to.equal(true);
+    await rig.end();
+    return cost;
+  }
+
+  it('need no cursor while they are young, and share their commits', async () => {
+    const { cursors, commits } = await costOfEnding(async () => undefined);
+    expect(cursors).to.equal(0);
+    expect(commits).to.be.below(5);
+  });
+
+  it('need one each if they are older than the process', async () => {
+    const { cursors } = await costOfEnding((rig) => rig.crash());
+    expect(cursors).to.equal(keys.length);
+  });
+});

@@ -1,0 +1,67 @@
+import { expect } from 'chai';
+import type { Record } from '../../../lib/model/causal/record.ts';
+import { pastOf } from '../../../lib/model/causal/record.ts';
+import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+
+const place = placeOf('busy');
+const forMs = 1000;
+
+/** A record that several runs have written, and what of it may go. */
+async function crowded(rig: ReplicaRig): Promise<Record> {
+  for (let run = 0; run < 5; run += 1) {
+    await rig.run(rig.replica.mutate(place, setting(`${run}`)));
+    await rig.crash();
+  }
+  return rig.run(rig.replica.readRecord(place));
+}
+
+const actorsOf = async (rig: ReplicaRig): Promise<number> =>
+  (await rig.run(rig.replica.readRecord(place))).vv.length;
+
+describe('actors that are forgotten', () => {
+  it('go whatever has been written meanwhile, and the values stay', async () => {
+    const rig = await ReplicaRig.started(1);
+    const past = pastOf(await crowded(rig));
+    expect(past).to.have.length(4);
+    await rig.run(rig.replica.mutate(place, setting('new')));
+    await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
+    expect(await actorsOf(rig)).to.equal(2);
+    expect((await rig.run(rig.replica.readVisible(place)))?.bytes.toString()).to.equal('new');
+    await rig.end();
+  });
+
+  it('do not come back with what was on its way from another owner', async () => {
+    const rig = await ReplicaRig.started(2);
+    const before = await crowded(rig);
+    const past = pastOf(before);
+    await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
+    await rig.run(rig.replica.absorb(place, before));
+    expect(await actorsOf(rig)).to.equal(1);
+    await rig.run(rig.replica.mutate(place, setting('new')));
+    await rig.run(rig.replica.absorb(place, before));
+    expect(await actorsOf(rig)).to.equal(2);
+    expect((await rig.run(rig.replica.readVisible(place)))?.bytes.toString()).to.equal('new');
+    await rig.time.advance(forMs);
+    await rig.run(rig.replica.absorb(place, before));
+    expect(await actorsOf(rig)).to.equal(6);
+    await rig.end();
+  });
+
+  it('do not come back with a unit of work either', async () => {
+    const rig = await ReplicaRig.started(4);
+    const record = await crowded(rig);
+    await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(record), forMs));
+    await rig.run(rig.replica.drafts.absorb([{ place, record }], () => undefined, 'another'));
+    expect(await actorsOf(rig)).to.equal(1);
+    await rig.end();
+  });
+
+  it('are only those of the one key', async () => {
+    const rig = await ReplicaRig.started(3);
+    const before = await crowded(rig);
+    await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(before), forMs));
+    await rig.run(rig.replica.absorb(placeOf('other'), before));
+    expect((await rig.run(rig.replica.readRecord(placeOf('other')))).vv).to.have.length(5);
+    await rig.end();
+  });
+});

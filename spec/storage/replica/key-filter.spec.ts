@@ -1,0 +1,105 @@
+import { expect } from 'chai';
+import type { Later } from '../../../lib/base/later.ts';
+import { KeyFilter, type Remembered } from '../../../lib/storage/replica/rows/key-filter.ts';
+import { SeededRandom } from '../../sim/seeded-random.ts';
+import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+
+const seed = 20260;
+
+function places(count: number, random: SeededRandom) {
+  return Array.from({ length: count }, () => ({
+    memoryHash: random.u48() % 2 ** 32,
+    slot: random.below(16384),
+    db: random.below(16),
+  }));
+}
+
+/** After a census that has found these. */
+function filterOf(found: readonly Remembered[]): KeyFilter {
+  const filter = new KeyFilter();
+  filter.beginCensus();
+  for (const place of found) filter.found(place);
+  filter.endCensus(true);
+  return filter;
+}
+
+describe('key filter', () => {
+  it('never says no before a census has read everything', () => {
+    const filter = new KeyFilter();
+    const key = { memoryHash: 1, slot: 1, db: 0 };
+    expect(filter.mayHold(key)).to.equal(true);
+    filter.beginCensus();
+    expect(filter.mayHold(key)).to.equal(true);
+    filter.endCensus(false);
+    expect(filter.mayHold(key)).to.equal(true);
+    filter.beginCensus();
+    filter.endCensus(true);
+    expect(filter.mayHold(key)).to.equal(false);
+  });
+
+  it('never says no to a key that was added, through all its layers', () => {
+    const added = places(300_000, new SeededRandom(seed));
+    const filter = filterOf(added.slice(0, 150_000));
+    for (const place of added.slice(150_000)) filter.add(place);
+    expect(added.every((place) => filter.mayHold(place))).to.equal(true);
+  });
+
+  it('says no to nearly all keys that were not', () => {
+    const random = new SeededRandom(seed);
+    const filter = filterOf(places(300_000, random));
+    const wrong = places(50_000, random).filter((place) => filter.mayHold(place)).length;
+    expect(wrong).to.be.below(1500);
+  });
+
+  it('takes no key for one with elements because there are many others', () => {
+    const random = new SeededRandom(seed);
+    const keys = places(300_000, random).map((place) => ({ ...place, hash32: place.memoryHash }));
+    const filter = filterOf(keys);
+    const [{ slot, db, hash32 }] = keys as [(typeof keys)[0]];
+    filter.addElement({ slot, db, hash32, memoryHash: 1 });
+    expect(keys.filter((key) => filter.mayHoldElements(key)).length).to.equal(1);
+    expect(filter.mayHoldElements({ slot, db, hash32 })).to.equal(true);
+  });
+
+  it('is worn when most keys are gone, and a census makes it anew beside the one in use', () => {
+    const random = new SeededRandom(seed);
+    const [gone, kept, late] = [
+      places(1_300_000, random),
+      places(1000, random),
+      places(10, random),
+    ];
+    const filter = filterOf(gone);
+    expect([filter.isWorn(1_300_000), filter.isWorn(100_000)]).to.deep.equal([false, true]);
+    filter.beginCensus();
+    for (const place of kept) filter.found(place);
+    for (const place of late) filter.add(place);
+    expect(late.every((place) => filter.mayHold(place))).to.equal(true);
+    filter.endCensus(true);
+    expect([...kept, ...late].every((place) => filter.mayHold(place))).to.equal(true);
+    expect(gone.filter((place) => filter.mayHold(place)).length).to.be.below(20_000);
+    expect(filter.isWorn(0)).to.equal(false);
+  });
+
+  it('knows what was written while a census began', async () => {
+    const rig = await ReplicaRig.started(1);
+    await rig.time.advance(1000);
+    for (let round = 0; round < 20; round += 1) {
+      // When the snapshot is taken, some are handed to the storage and not committed.
+      const writes: Later<unknown>[] = [];
+      for (let index = 0; index < 40; index += 1) {
+        if (index === 10) rig.store.recount();
+        writes.push(rig.replica.mutate(placeOf(`k${round}.${index}`), setting('v')));
+        await rig.time.advance(0.05 * round);
+      }
+      await rig.run(Promise.all(writes));
+      await rig.time.advance(100);
+      for (let index = 0; index < 40; index += 1) {
+        rig.replica.rows.forget();
+        const held = await rig.run(rig.replica.readVisible(placeOf(`k${round}.${index}`)));
+        expect(held?.bytes.toString(), `${round}.${index}`).to.equal('v');
+      }
+    }
+    expect(rig.replica.rows.atHand(placeOf('never'))).to.have.length(0);
+    await rig.end();
+  });
+});

@@ -1,0 +1,128 @@
+/** Rows that one delete or flush has left behind by the thousand. */
+import { expect } from 'chai';
+import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
+import {
+  decodeElementsPage,
+  encodeElementsRequest,
+  fromTheFirst,
+} from '../../../lib/replication/coordinator/reads/element-messages.ts';
+import { ElementService } from '../../../lib/replication/coordinator/reads/element-service.ts';
+import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
+import { placeOf, ReplicaRig } from './replica-rig.ts';
+
+const many = 6000;
+const actor = 8;
+/** Covers the elements with stamps up to `many`. */
+const deleted: Record = { vv: [{ actor, stamp: many }], siblings: [] };
+
+function member(stamp: number): Record {
+  const dot = { actor, stamp };
+  return { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
+}
+
+describe('rows that have died by the thousand', () => {
+  let rig: ReplicaRig;
+  let sweeper: Sweeper;
+  /** Ends the time in which clients leave no pause. */
+  let relax: () => void;
+
+  const absorb = (key: string, stamp: number) =>
+    rig.replica.absorb(placeOfElement(placeOf(key), 'set', Buffer.from(`${stamp}`)), member(stamp));
+  const fill = (key: string, count = many) =>
+    rig.run(Promise.all(Array.from({ length: count }, (_, at) => absorb(key, at + 1))));
+  const remove = (key: string) => rig.run(rig.replica.absorb(placeOf(key), deleted));
+  const sweep = (key: string) => rig.replica.elements.noteEmptied(placeOf(key));
+  const rowsInAWhile = async (): Promise<number> => {
+    await rig.time.advance(20_000);
+    return rig.store.records;
+  };
+
+  beforeEach(async () => {
+    rig = await ReplicaRig.started(1);
+    const pause = new Promise<void>((resolve) => {
+      relax = resolve;
+    });
+    rig.slice = () => pause;
+    const options = { databases: 3, isAlone: () => false };
+    sweeper = new Sweeper(rig.replica, rig.store, rig.time.system(), options);
+    sweeper.start(FlushStamps.none(3));
+  });
+
+  afterEach(async () => {
+    relax();
+    await rig.run(sweeper.stop());
+    await rig.end();
+  });
+
+  it('go in the pauses that clients leave, and hold up no small key', async () => {
+    await fill('large');
+    await remove('large');
+    sweep('large');
+    const left = await rowsInAWhile();
+    expect(left).to.be.within(500, 1000);
+    await fill('small', 10);
+    await remove('small');
+    sweep('small');
+    expect(await rowsInAWhile(), 'with the small key, and none of its rows').to.equal(left + 1);
+    relax();
+    expect(await rowsInAWhile(), 'the two keys').to.equal(2);
+  });
+
+  it('stop giving way once their key is deleted again', async () => {
+    let slices = 0;
+    rig.slice = () => {
+      slices += 1;
+      return new Promise((resolve) => rig.time.timers().after(1000, resolve));
+    };
+    await fill('large', 3 * many);
+    await rig.run(rig.replica.absorb(placeOf('large'), { ...deleted, vv: member(3 * many).vv }));
+    sweep('large');
+    await rig.time.advance(3000);
+    sweep('large');
+    expect(await rowsInAWhile(), 'the key').to.equal(1);
+    expect(slices).to.be.within(1, 5);
+  });
+
+  it('do not hide an element that the delete had not seen', async () => {
+    const hidden: string[] = [];
+    sweeper.onHidden = ({ key }) => hidden.push(key.toString());
+    await fill('large', many + 1);
+    await remove('large');
+    await rowsInAWhile();
+    relax();
+    expect(await rowsInAWhile()).to.equal(2);
+    expect(hidden).to.include('large');
+  });
+
+  it('are not taken back from an owner that still has them', async () => {
+    await remove('large');
+    await rig.run(Promise.all([absorb('large', many), absorb('large', many + 1)]));
+    expect(rig.store.records).to.equal(2);
+  });
+
+  it('are not sent to an owner that asks for all elements', async () => {
+    await rig.run(sweeper.stop());
+    await fill('large', many + 1);
+    await remove('large');
+    const request = encodeElementsRequest({
+      known: 0,
+      head: placeOf('large'),
+      behind: fromTheFirst,
+    });
+    const page = decodeElementsPage(await rig.run(new ElementService(rig).answer('n2', request)));
+    const names = page.elements.map(({ element }) => element.toString('latin1', 1));
+    expect(page.hasMore).to.equal(false);
+    expect(names).to.include(`${many + 1}`);
+    expect(names.length).to.be.below(many / 100);
+  });
+
+  it('go in those pauses after a flush too', async () => {
+    await fill('large');
+    await rig.run(rig.replica.flush([0]));
+    expect(await rowsInAWhile()).to.be.within(500, 1000);
+    relax();
+    expect(await rowsInAWhile()).to.equal(0);
+  });
+});

@@ -1,0 +1,43 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { nothing } from '../../../lib/base/later.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { Overlay, Pending } from '../../../lib/storage/replica/rows/overlay.ts';
+import { placeOf } from './replica-rig.ts';
+
+const keys = ['a', 'b', 'c'];
+
+describe('the overlay', () => {
+  it('finds the newest rows of the elements of a key that are not committed, and no others', () => {
+    const write = fc.record({ key: fc.constantFrom(...keys), name: fc.constantFrom('', 'x', 'y') });
+    const step = fc.oneof(
+      { arbitrary: write, weight: 6 },
+      { arbitrary: fc.constant('commit' as const), weight: 5 },
+      fc.constant('fail' as const),
+    );
+    const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
+      const overlay = new Overlay();
+      const open: { key: string; name: string; pending: Pending }[] = [];
+      for (const one of steps) {
+        if (one === 'fail') {
+          overlay.clear();
+          open.length = 0;
+        } else if (one === 'commit') {
+          for (const { pending } of open.splice(0, 1)) overlay.remove(pending);
+        } else {
+          const head = placeOf(one.key);
+          const place = one.name === '' ? head : placeOfElement(head, 'set', one.name);
+          const pending = new Pending(place, Buffer.of(1), { low: 0, high: 0 }, nothing);
+          overlay.add(pending);
+          open.push({ ...one, pending });
+        }
+        for (const key of keys) {
+          const elements = open.filter((row) => row.key === key && row.name !== '');
+          const newest = new Map(elements.map(({ name, pending }) => [name, pending]));
+          expect(overlay.elementsOf(placeOf(key))).to.have.members([...newest.values()]);
+        }
+      }
+    });
+    fc.assert(property);
+  });
+});

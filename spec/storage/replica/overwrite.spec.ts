@@ -1,0 +1,104 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { plainSibling, put } from '../../../lib/model/causal/record.ts';
+import type { Current } from '../../../lib/storage/records/current.ts';
+import { tallyExpiring, tallyLive } from '../../../lib/storage/records/tallies.ts';
+import type { Decision } from '../../../lib/storage/replica/replica.ts';
+import { closeRecord } from '../../model/causal/arbitraries.ts';
+import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+
+const place = placeOf('k');
+const text = fc.string({ maxLength: 200 });
+/** Milliseconds after the write; 0: never. */
+const expiry = fc.constantFrom(0, 0, -1, 50, 60_000);
+const step = fc.oneof(
+  { weight: 6, arbitrary: fc.record({ kind: fc.constant('set' as const), text, expiry }) },
+  {
+    weight: 2,
+    arbitrary: fc.record({ kind: fc.constant('absorb' as const), record: closeRecord() }),
+  },
+  fc.constant({ kind: 'put beside' as const }),
+  fc.constant({ kind: 'claim the future' as const }),
+  fc.constant({ kind: 'delete' as const }),
+  fc.constant({ kind: 'flush' as const }),
+  fc.constant({ kind: 'crash' as const }),
+);
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+
+/** A DYN.PUT that has seen nothing. */
+function putBeside(current: Current): Decision<void> {
+  const sibling = plainSibling(current.issue([]), Buffer.from('beside'));
+  return { record: put(current.record, [], sibling), result: undefined };
+}
+
+/** Everything but `set`, which is what the two replicas do in two ways. */
+async function take(rig: ReplicaRig, next: Exclude<Step, { kind: 'set' }>): Promise<void> {
+  const { replica } = rig;
+  const { vv } = await rig.run(replica.readRecord(place));
+  if (next.kind === 'absorb') await rig.run(replica.absorb(place, next.record));
+  else if (next.kind === 'put beside') await rig.run(replica.mutate(place, putBeside));
+  else if (next.kind === 'delete') await rig.run(replica.absorb(place, { vv, siblings: [] }));
+  else if (next.kind === 'flush') await rig.run(replica.flush([place.db]));
+  else if (next.kind === 'crash') await rig.crash();
+  else {
+    const later = vv.map(({ actor, stamp }) => ({ actor, stamp: stamp + 4096 * 3_600_000 }));
+    await rig.run(replica.absorb(place, { vv: later, siblings: [] }));
+  }
+}
+
+describe('a plain SET', () => {
+  it('leaves the same bytes behind, whether what is held is decoded or not', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.nat(1e6), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
+        const [quick, careful] = [await ReplicaRig.started(seed), await ReplicaRig.started(seed)];
+        for (const next of steps) {
+          if (next.kind !== 'set') {
+            await take(quick, next);
+            await take(careful, next);
+            continue;
+          }
+          const bytes = Buffer.from(next.text);
+          const expireAtMs = next.expiry && Math.round(quick.time.wallMs) + next.expiry;
+          const written = quick.replica.overwrite(place, { bytes, expireAtMs });
+          bytes.fill('#');
+          const decide = setting(next.text, expireAtMs);
+          if (written !== undefined) await quick.run(written.answer(true));
+          else await quick.run(quick.replica.mutate(place, decide, 'overwrite'));
+          await careful.run(careful.replica.mutate(place, decide, 'overwrite'));
+        }
+        const left = async ({ store, replica }: ReplicaRig): Promise<unknown> => [
+          (await store.get(place.storageKey))?.toString('hex'),
+          store.sums,
+          store.tally(tallyLive(place.db)),
+          store.tally(tallyExpiring(place.db)),
+          (await replica.readVisible(place))?.bytes.toString(),
+        ];
+        expect(await quick.run(left(quick))).to.deep.equal(await careful.run(left(careful)));
+        await quick.end();
+        await careful.end();
+      }),
+      { numRuns: 300 },
+    );
+  });
+
+  it('is seen at a glance once it is committed, and until then what was before it', async () => {
+    const rig = await ReplicaRig.started(1);
+    const seen = new Set<string | undefined>();
+    for (const text of ['1', '2', '3', '4', '5', '6', '7', '8']) {
+      const { replica } = rig;
+      const glance = (): string | undefined => {
+        const row = replica.glance(place);
+        return row && (replica.plainReader.visibleIn(place.db, row)?.bytes.toString() ?? 'none');
+      };
+      const before = glance();
+      const written = replica.mutate(place, setting(text));
+      const during = glance();
+      seen.add(during);
+      expect([before, undefined]).to.include(during);
+      await rig.run(written);
+      expect(glance()).to.equal(text);
+    }
+    expect(seen.size).to.be.above(2);
+    await rig.end();
+  });
+});

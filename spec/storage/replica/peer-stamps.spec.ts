@@ -1,0 +1,47 @@
+import { expect } from 'chai';
+import { StampClock, stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { PeerStamps } from '../../../lib/storage/replica/peer-stamps.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { LogBook } from '../../support/logs.ts';
+
+describe('stamps of other nodes', () => {
+  it('far ahead are worth a warning, but not those of a node that was restarted', () => {
+    const system = new VirtualTime(1).system();
+    const log = new LogBook();
+    const stamps = new PeerStamps({ ...system, log }, new StampClock(0));
+    const nowMs = system.clock.wallMs();
+    const observe = (aheadMs: number) => {
+      stamps.observe([{ actor: 1, stamp: stampOf(nowMs + aheadMs) }]);
+      return [stamps.wild, log.warnings.length];
+    };
+    expect(observe(900)).to.deep.equal([0, 0]);
+    expect(observe(11_000)).to.deep.equal([1, 0]);
+    expect(observe(60_000)).to.deep.equal([2, 1]);
+  });
+
+  it('are no news when their record is seen again', async () => {
+    const time = new VirtualTime(1);
+    const system = time.system();
+    const log = new LogBook();
+    const stamps = new PeerStamps({ ...system, log }, new StampClock(0));
+    const stamp = stampOf(system.clock.wallMs() + 30 * 86_400_000);
+    for (let minute = 0; minute < 5; minute += 1) {
+      stamps.observe([{ actor: 1, stamp }]);
+      await time.advance(61_000);
+    }
+    expect(log.warnings).to.have.length(1);
+    stamps.observe([{ actor: 1, stamp: stamp + 1 }]);
+    expect(log.warnings).to.have.length(2);
+  });
+
+  it('are followed where this node writes in their stead, as far as a restart explains', () => {
+    const system = new VirtualTime(1).system();
+    const clock = new StampClock(0);
+    const stamps = new PeerStamps(system, clock);
+    const nowMs = system.clock.wallMs();
+    stamps.follow(stampOf(nowMs + 9000));
+    expect(clock.tick(nowMs)).to.equal(stampOf(nowMs + 9000) + 1);
+    stamps.follow(stampOf(nowMs + 30 * 86_400_000));
+    expect(clock.last).to.equal(stampOf(nowMs + 15_000));
+  });
+});

@@ -1,0 +1,29 @@
+import { expect } from 'chai';
+import { nothing } from '../../../lib/base/later.ts';
+import { plainSibling } from '../../../lib/model/causal/record.ts';
+import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts';
+import { placeOf, ReplicaRig } from './replica-rig.ts';
+
+describe('a collection', () => {
+  for (const [title, count, inMemory] of [
+    ['that is large is in memory soon after a start', largeMin, largeMin],
+    ['that is small is read when it is needed', 100, 0],
+  ] as const) {
+    it(title, async () => {
+      const rig = await ReplicaRig.started(1);
+      const head = placeOf('board');
+      const elements = Array.from({ length: count }, (_, n) => {
+        const dot = { actor: 1, stamp: n + 1 };
+        const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('12345678'))] };
+        return { place: placeOfElement(head, 'sortedSet', Buffer.from(`${n}`)), record };
+      });
+      await rig.run(rig.replica.drafts.absorb(elements, nothing, 'peer'));
+      await rig.crash();
+      await rig.run(rig.store.verified);
+      await rig.time.advance(1000);
+      expect(rig.replica.elements.collections.countOf(head)).to.equal(inMemory);
+      await rig.end();
+    });
+  }
+});

@@ -1,0 +1,176 @@
+/** What one node stores, over a simulated disk: started, crashed and started again. */
+
+import type { Later } from '../../../lib/base/later.ts';
+import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
+import { StampClock } from '../../../lib/model/causal/stamp-clock.ts';
+import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
+import { readMeta } from '../../../lib/storage/engine/meta.ts';
+import { Store } from '../../../lib/storage/engine/store.ts';
+import type { Current } from '../../../lib/storage/records/current.ts';
+import { FlushStamps, flushMetaName } from '../../../lib/storage/records/flush-stamps.ts';
+import { Locator, type Place } from '../../../lib/storage/records/place.ts';
+import { census } from '../../../lib/storage/replica/census.ts';
+import { FoundKeys } from '../../../lib/storage/replica/collections/found-keys.ts';
+import { HintStore } from '../../../lib/storage/replica/hint-store.ts';
+import { type Decision, Replica } from '../../../lib/storage/replica/replica.ts';
+import { KeyFilter } from '../../../lib/storage/replica/rows/key-filter.ts';
+import { SlotCounts } from '../../../lib/storage/replica/rows/slot-counts.ts';
+import { Scanner } from '../../../lib/storage/replica/scanner.ts';
+import { SimStorage } from '../../sim/sim-storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+import { silentLog } from '../../support/logs.ts';
+
+const databases = 3;
+const ringKey = Buffer.alloc(32, 7);
+const locator = new Locator(ringKey);
+
+export function placeOf(name: string, db = 0): Place {
+  return locator.locate(db, Buffer.from(name));
+}
+
+/** The id of a node, as the target of hints. */
+export function nodeId(digit: number): Buffer {
+  return Buffer.alloc(20, digit);
+}
+
+/** A plain SET. */
+export function setting(text: string, expireAtMs = 0): (current: Current) => Decision<Record> {
+  return (current) => {
+    const dot = current.issue(current.vv);
+    const sibling = plainSibling(dot, Buffer.from(text), expireAtMs);
+    const record = putCoveringAll(current, sibling);
+    return { record, result: record };
+  };
+}
+
+export class ReplicaRig {
+  readonly time: VirtualTime;
+  readonly disk: SimStorage;
+  /** What paced work of the replica waits for. */
+  slice = (): Promise<void> => Promise.resolve();
+  quotaBytes = Number.POSITIVE_INFINITY;
+  /** What was logged for people to see: the message and its fields. */
+  readonly warnings: (readonly [string, object | undefined])[] = [];
+  #life = 0;
+  #parts: {
+    readonly store: Store;
+    readonly clock: StampClock;
+    readonly replica: Replica;
+    readonly hints: HintStore;
+    readonly scanner: Scanner;
+    readonly slotCounts: SlotCounts;
+    readonly trees: HashTrees;
+  };
+
+  private constructor(time: VirtualTime) {
+    this.time = time;
+    this.disk = new SimStorage(this.time.timers(), this.time.random);
+    this.#parts = this.#process();
+  }
+
+  /** `time`: shared with other nodes. */
+  static async started(seed: number, time = new VirtualTime(seed)): Promise<ReplicaRig> {
+    const rig = new ReplicaRig(time);
+    await rig.#open();
+    return rig;
+  }
+
+  get store(): Store {
+    return this.#parts.store;
+  }
+
+  get clock(): StampClock {
+    return this.#parts.clock;
+  }
+
+  get replica(): Replica {
+    return this.#parts.replica;
+  }
+
+  get hints(): HintStore {
+    return this.#parts.hints;
+  }
+
+  get scanner(): Scanner {
+    return this.#parts.scanner;
+  }
+
+  get slotCounts(): SlotCounts {
+    return this.#parts.slotCounts;
+  }
+
+  get trees(): HashTrees {
+    return this.#parts.trees;
+  }
+
+  get tallies(): readonly number[] {
+    const { pending, loadBearing, bytes } = this.hints;
+    return [pending, loadBearing, bytes];
+  }
+
+  run<T>(work: Later<T>): Promise<T> {
+    return this.time.run(work);
+  }
+
+  async crash(kind: 'process' | 'power' = 'process'): Promise<void> {
+    this.#life += 1;
+    this.disk.crash(kind);
+    this.#parts = this.#process();
+    await this.#open();
+  }
+
+  /** Until the storage takes writes again. */
+  async awaitFenceLifted(): Promise<void> {
+    while (this.store.state === 'fenced') await this.time.advance(100);
+  }
+
+  async end(): Promise<void> {
+    await this.run(this.store.close());
+  }
+
+  #process() {
+    const life = this.#life;
+    const warning = (message: string, fields?: object): number =>
+      this.warnings.push([message, fields]);
+    const log = { ...silentLog, warning };
+    const system = { ...this.time.system(() => life === this.#life), log };
+    const clock = new StampClock(0);
+    const filter = new KeyFilter();
+    const slotCounts = new SlotCounts();
+    const trees = new HashTrees();
+    trees.begin(ringKey, true);
+    const foundKeys = new FoundKeys();
+    const counted = { filter, follower: trees, slotCounts, foundKeys, isReady: undefined };
+    const store: Store = new Store(this.disk, system, {
+      appendfsync: 'always',
+      ballastBytes: 1000,
+      lastStamp: () => clock.last,
+      background: { slice: () => Promise.resolve() },
+      census: (snapshot) => census(snapshot, { ...counted, store }),
+      onFence: () => replica.takeBack(),
+      onReopened: () => replica.reopened(),
+    });
+    const replica = new Replica(store, system, clock, {
+      databases,
+      cacheBytes: 2 ** 20,
+      background: { giveWayTo: () => undefined, slice: () => this.slice() },
+      filter,
+      follower: trees,
+      slotCounts,
+      foundKeys,
+    });
+    const hintQuotaBytes = (): number => this.quotaBytes;
+    const hints = new HintStore(replica, store, system, { hintQuotaBytes });
+    const scanner = new Scanner(replica, store, system);
+    return { store, clock, replica, hints, scanner, slotCounts, trees };
+  }
+
+  async #open(): Promise<void> {
+    const { store, clock, replica, hints } = this.#parts;
+    const { ceiling } = await this.run(store.open());
+    clock.lift(ceiling);
+    const bytes = await this.run(readMeta(store, flushMetaName));
+    replica.restoreFlushed(bytes ? FlushStamps.decode(bytes) : FlushStamps.none(databases));
+    hints.start();
+  }
+}

@@ -1,0 +1,113 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import type { Dot, Sibling } from '../../../lib/model/causal/record.ts';
+import { plainSibling } from '../../../lib/model/causal/record.ts';
+import {
+  afterChange,
+  noWatermark,
+  type Watermark,
+} from '../../../lib/storage/replica/collections/watermark.ts';
+
+const self = 7;
+const bytes = Buffer.alloc(0);
+
+/** Elements by name, each with what its record shows, and the count beside them. */
+class Elements {
+  readonly shown = new Map<number, readonly Sibling[]>();
+  watermark: Watermark = noWatermark;
+  /** Stamps of removals whose rows are still there. */
+  removed: number[] = [];
+  #stamp = 0;
+
+  write(name: number): void {
+    const before = this.shown.get(name);
+    const dot = this.#draw();
+    this.shown.set(name, [plainSibling(dot, bytes)]);
+    if (before !== undefined) this.#changed(dot, before, false);
+  }
+
+  remove(name: number): void {
+    const before = this.shown.get(name);
+    if (before === undefined) return;
+    const dot = this.#draw();
+    this.shown.delete(name);
+    this.removed.push(dot.stamp);
+    this.#changed(dot, before, true);
+  }
+
+  /** A write of another node, beside what is there. */
+  receive(name: number): void {
+    this.#stamp += 1;
+    const other = plainSibling({ actor: 3, stamp: this.#stamp }, bytes);
+    this.shown.set(name, [other, ...(this.shown.get(name) ?? [])]);
+    this.watermark = noWatermark;
+  }
+
+  #draw(): Dot {
+    this.#stamp += 1;
+    return { actor: self, stamp: this.#stamp };
+  }
+
+  #changed(dot: Dot, before: readonly Sibling[], isRemoved: boolean): void {
+    const replaced = before.map((sibling) => sibling.dot);
+    this.watermark = afterChange(this.watermark, dot, replaced, isRemoved, this.shown.size);
+    this.removed = this.removed.filter((stamp) => stamp > this.watermark.gone);
+  }
+}
+
+const change = fc.record({
+  // Mostly a queue: new names come at one end, and the oldest go.
+  kind: fc.constantFrom<'push' | 'pop' | 'rewrite' | 'remove' | 'receive'>(
+    ...(['push', 'pop', 'push', 'pop', 'rewrite', 'remove', 'receive'] as const),
+  ),
+  times: fc.nat(1500),
+  at: fc.nat(100),
+});
+
+describe('what is gone from a collection', () => {
+  it('never includes a living element', () => {
+    fc.assert(
+      fc.property(fc.array(change, { maxLength: 25 }), (changes) => {
+        const elements = new Elements();
+        let next = 0;
+        for (const { kind, times, at } of changes) {
+          for (let time = 0; time < (kind === 'receive' ? 1 : times); time += 1) {
+            const names = elements.shown.keys();
+            const [oldest = 0] = names;
+            if (kind === 'push') elements.write(next++);
+            else if (kind === 'pop') elements.remove(oldest);
+            else if (kind === 'rewrite') elements.write(oldest + ((time + at) % 50));
+            else if (kind === 'remove') elements.remove(oldest + at + time);
+            else elements.receive(oldest + at);
+          }
+          for (const siblings of elements.shown.values()) {
+            for (const { dot } of siblings) {
+              if (dot.actor === self) expect(dot.stamp).to.be.above(elements.watermark.gone);
+            }
+          }
+        }
+      }),
+      { numRuns: 100 },
+    );
+  });
+
+  it('grows with a queue that never gets empty, so that few removed ones are left', () => {
+    for (const length of [1, 60, 5000]) {
+      const elements = new Elements();
+      for (let name = 0; name < length; name += 1) elements.write(name);
+      for (let name = length; name < 50_000; name += 1) {
+        elements.write(name);
+        elements.remove(name - length);
+        expect(elements.removed.length).to.be.at.most(3 * length + 2002);
+      }
+    }
+  });
+
+  it('is counted anew under another name of the node', () => {
+    const elements = new Elements();
+    for (let name = 0; name < 10; name += 1) elements.write(name);
+    elements.remove(0);
+    const renewed = afterChange(elements.watermark, { actor: 8, stamp: 99 }, [], true, 9);
+    expect(renewed).to.include({ actor: 8, gone: 0, mark: 99, left: 9 });
+  });
+});
