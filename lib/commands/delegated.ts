@@ -19,7 +19,7 @@
 import { assert } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { copied, unborrowed } from '../base/bytes.ts';
+import { copied } from '../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
@@ -191,7 +191,7 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
 function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
   const { notifier, ports, session } = call;
   try {
-    const reader = new ByteReader('an answer', unborrowed(body));
+    const reader = new ByteReader('an answer', copied(body));
     const reply = readReply(reader, ports.goesOn);
     if (watch !== undefined) {
       const keys = listOf(reader, () => reader.bytes(reader.varint()));

@@ -50,6 +50,8 @@ describe('keys that no node owns all of', () => {
       ...names.map((name, at) => ['SADD', `${name}:few`, 'all', 'own0', 'own7', `own${at}`]),
     ];
     for (const words of fills) await Promise.all([run(...words), single.run(0, ...words)]);
+    // Replication to the third owner must not count as traffic of the first command.
+    await ring.time.advance(1000);
     const few = all('few');
     const count = few.length + 2;
     const [first = '', ...others] = few;
