@@ -1,11 +1,10 @@
 #!/bin/sh
-# Puts the modules of lib/ into a few files under dist/: reading them one by one took half of the
-# processor time of a start. The library is there once more as CommonJS, for programs and test
-# runners that cannot load anything else.
+# Bundles lib/ into a few files under dist/, which halves the CPU time of startup. The library is
+# also emitted as CommonJS, for applications and test runners that cannot load ES modules.
 #
-# The program is CommonJS because V8 takes the functions, classes and variables at the top of a
-# bundled ES module for ones that may change, and looks them up at each use. In CommonJS it compiles
-# them in as constants, which saves a tenth of the processor time of a request.
+# The server itself runs as CommonJS. V8 treats the top-level bindings of a bundled ES module as
+# mutable and looks them up on every use. In CommonJS it inlines them as constants, which saves 10%
+# of the CPU time per request.
 set -e
 version=$(node -p 'require("./package.json").version')
 bundle() {

@@ -1,21 +1,23 @@
 #!/bin/sh
-# Builds the program whenever npm has installed a checkout, or makes a package of one. The compiler
-# is a development dependency; where it is left out, one line says how to come to a program.
-# `prepare.sh run` comes before a start, for which a program that was built earlier will do, and
-# `prepare.sh pack` before a package is built, for which what is missing is installed.
+# Builds the server in a checkout. The compiler is a development dependency, so it may be missing.
+#
+#   prepare.sh          npm's install hook: build, or explain how to if the compiler was omitted
+#   prepare.sh install  install the development dependencies if they are missing
+#   prepare.sh run      before a start: build, use an existing build, or install and build
 has_compiler() { [ -d node_modules/typescript ]; }
-if [ "$1" = pack ]; then has_compiler || exec npm ci --include=dev --no-dry-run >&2; exit; fi
+install() { has_compiler || npm ci --include=dev --no-dry-run --no-audit --no-fund >&2; }
+if [ "$1" = install ]; then install; exit; fi
+if [ "$1" = run ] && [ ! -f dist/main.js ]; then install || exit; fi
 if has_compiler; then exec npm run --silent build; fi
-if [ "$1" = run ] && [ -f dist/main.js ]; then exit; fi
-if [ "$1" = run ] || [ "$npm_config_global" != true ]; then
-  echo 'redynamo is not built, since that takes the development dependencies: npm ci && npm prune --omit=dev' >&2
-  [ "$1" != run ]
+if [ "$1" = run ]; then exit; fi
+if [ "$npm_config_global" != true ]; then
+  echo 'redynamo is not built, because the development dependencies are missing. Run: npm ci && npm prune --omit=dev' >&2
   exit
 fi
 case $PWD in
 */_cacache/tmp/*)
-  # npm would unpack the package into a link to its own temporary clone, and delete that.
-  echo 'redynamo: npm cannot install globally from a git URL what has to be built: npm install -g "$(npm pack --silent URL)"' >&2
+  # npm would unpack the package into a link to its own temporary clone, and then delete the clone.
+  echo 'redynamo: npm cannot build a global package from a git URL. Run: npm install -g "$(npm pack --silent URL)"' >&2
   exit 1
   ;;
 esac

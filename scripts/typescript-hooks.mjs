@@ -1,4 +1,4 @@
-/** What `typescript.mjs` gives to Node's loader, which runs it in a thread of its own. */
+/** Module loader hooks registered by `typescript.mjs`. Node.js runs them in a separate thread. */
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { transform } from 'esbuild';

@@ -1,14 +1,14 @@
 /**
- * `node --import ./scripts/typescript.mjs FILE.ts` runs TypeScript as it is written: types are cut
- * out, nothing is added. (Loaders that keep the names of minified functions name each closure when
- * it is made, which doubled the processor time of the simulator.)
+ * `node --import ./scripts/typescript.mjs FILE.ts` runs TypeScript by stripping the types and
+ * nothing else. Loaders that preserve function names wrap every closure, which doubles the CPU time
+ * of the simulator.
  */
 import { register } from 'node:module';
 
 process.setSourceMapsEnabled(true);
-// From 22.18 on Node.js cuts them out by itself.
+// Node.js 22.18 and later strip types natively.
 if (!process.features.typescript) register('./typescript-hooks.mjs', import.meta.url);
 
-// Else mocha calls `require` first, which knows nothing of the loader: a spec that parses as plain
-// JavaScript would run with its types in it, and of any other a syntax error would be reported.
+// Stop mocha from trying `require` first. That bypasses the loader, so a spec would fail with a
+// syntax error or, if it happens to parse as JavaScript, run with its types left in.
 Object.defineProperty(process.features, 'require_module', { value: false });

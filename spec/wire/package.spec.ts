@@ -2,7 +2,7 @@
  * The package as npm makes it of a clone in which nothing was installed, itself installed in the
  * empty folder of an application: its program, its library and its types.
  */
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { root } from '../support/root.ts';
@@ -65,9 +65,10 @@ describe('the package', () => {
     const bare = await run('sh', ['-c', `cd ${checkout} && sh scripts/prepare.sh`]);
     expect(bare, 'without the compiler').to.include({ code: 0, stdout: '' });
     expect(bare.stderr).to.match(notBuilt);
-    const started = await run('sh', ['-c', `cd ${checkout} && npm start --silent`]);
-    expect(started, 'neither compiler nor program').to.include({ code: 1, stdout: '' });
-    expect(started.stderr).to.match(notBuilt);
+    const start = ['npm', 'start', '--silent', '--prefix', checkout, '--', '--version'];
+    const started = await succeeds('env', `PATH=${await fakeInstaller()}`, ...start);
+    expect(started, 'npm start in a fresh clone').to.match(/^redynamo \d/);
+    unlinkSync(join(checkout, 'node_modules'));
     const packed = await succeeds('env', `PATH=${await fakeInstaller()}`, 'npm', 'pack', checkout);
     writeFileSync(join(folder, 'package.json'), '{}');
     const quiet = ['--prefer-offline', '--no-audit', '--no-fund', '--silent'];
