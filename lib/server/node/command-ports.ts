@@ -1,27 +1,81 @@
 /** Puts the commands on top of the other parts: what they need of them (commands/ports.ts). */
 
+import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
+import type { Founding } from '../../cluster/membership/founding.ts';
+import type { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { Command } from '../../commands/command.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import { EditLines } from '../../commands/edit-lines.ts';
+import type { KeptNames } from '../../commands/function-cache.ts';
 import { keyEvents } from '../../commands/notifier.ts';
 import type { RingChanges as Changes, Ports } from '../../commands/ports.ts';
 import type { Saves } from '../../commands/saves.ts';
 import { contextCodec } from '../../model/causal/context.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
+import type { Storage } from '../../storage/engine/storage.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import { placeOfStorageKey } from '../../storage/records/place.ts';
-import type { Anatomy } from './anatomy.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { Config } from '../config/config.ts';
+import type { Coordination } from './coordination.ts';
 import { dynamoFields, persistenceFields } from './dynamo-info.ts';
-import type { NodePorts } from './node.ts';
+import type { Losses } from './losses.ts';
+import type { Readiness } from './readiness.ts';
 
 /** Keys that are made to agree with their elements at a time: a split may leave thousands. */
 const revivalsMax = 32;
 
+type InfoSources = Parameters<typeof dynamoFields>[0] & Parameters<typeof persistenceFields>[0];
+
+/** The components of the node that commands use, in addition to those that INFO reports on. */
+type Components = InfoSources & {
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly store: Store;
+  readonly losses: Losses;
+  readonly libraryNames: KeptNames;
+  readonly longWaits: LongWaits;
+  readonly replica: Replica;
+  readonly sweeper: Sweeper;
+  readonly counts: OperationCounts;
+  readonly founding: Founding;
+  readonly topology: Topology;
+  readonly coordination: Coordination;
+  readonly readiness: Readiness;
+};
+
+/** What the process that hosts the node provides to commands. */
+interface Host
+  extends Pick<
+    Ports,
+    | 'clients'
+    | 'traffic'
+    | 'pubsub'
+    | 'users'
+    | 'aof'
+    | 'version'
+    | 'clientPort'
+    | 'process'
+    | 'shutdown'
+  > {
+  readonly storage: Pick<Storage, 'files'>;
+  /** Replaces the standard command table. */
+  readonly commands?: readonly Command[];
+  restart(): Promise<void>;
+}
+
 /** Also tells which keys expire: every owner finds out, the first one that is up tells. */
-export function dispatcherOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Dispatcher {
-  const { coordination, replica, sweeper } = anatomy;
+export function dispatcherOf(components: Components, ports: Host, saves: Saves): Dispatcher {
+  const { coordination, replica, sweeper } = components;
   const { coordinator } = coordination.operations;
-  const dispatch = new Dispatcher(coordinator, portsOf(anatomy, ports, saves), ports.commands);
+  const dispatch = new Dispatcher(coordinator, portsOf(components, ports, saves), ports.commands);
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isOn) return;
     const { db, key } = parseDataKey(storageKey);
@@ -45,9 +99,9 @@ export function dispatcherOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): 
   return dispatch;
 }
 
-function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
-  const { system, config, longWaits, topology, coordination, readiness, sweeper } = anatomy;
-  const { counts, losses, ringClock, founding } = anatomy;
+function portsOf(components: Components, ports: Host, saves: Saves): Ports {
+  const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
+  const { counts, losses, ringClock, founding } = components;
   const { operations, delegation, refusals } = coordination;
   return {
     ...ports,
@@ -62,7 +116,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
       return operations.units;
     },
     otherScripts: coordination.scripts,
-    libraryNames: anatomy.libraryNames,
+    libraryNames: components.libraryNames,
     waits: operations.waits,
     parcels: operations.parcels,
     coordinator: operations.coordinator,
@@ -73,7 +127,7 @@ function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
     slotMap: () => coordination.slotMaps.current(),
     keysInSlot: (slot) => coordination.keysInSlot(slot),
     lastLife: (db, key) => coordination.lastLife(db, key),
-    changes: changesOf(anatomy, ports),
+    changes: changesOf(components, ports),
     prefetch: (keys) => coordination.prefetch(keys),
     goesOn: () => coordination.goesOn(),
     refusal: () => founding.refusal ?? refusals.current,
@@ -86,9 +140,9 @@ function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
     holdBack: coordination.holdBack,
     stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
     delegate: (peer, body) => delegation.send(peer, body),
-    persistence: () => persistenceFields(anatomy, saves),
-    dynamo: () => dynamoFields(anatomy, ports.process().eventLoopDelayP99Ms),
-    damagedRecords: () => anatomy.store.corruptRecords + anatomy.store.lostRecords,
+    persistence: () => persistenceFields(components, saves),
+    dynamo: () => dynamoFields(components, ports.process().eventLoopDelayP99Ms),
+    damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
     expiredKeys: () => sweeper.expiredKeys,
     resetStatistics: () => {
       counts.reset();
@@ -99,8 +153,8 @@ function portsOf(anatomy: Anatomy, ports: NodePorts, saves: Saves): Ports {
 }
 
 function changesOf(
-  { coordination, founding }: Pick<Anatomy, 'coordination' | 'founding'>,
-  ports: Pick<NodePorts, 'restart'>,
+  { coordination, founding }: Pick<Components, 'coordination' | 'founding'>,
+  ports: Pick<Host, 'restart'>,
 ): Changes {
   const { changes } = coordination.membership;
   return {
