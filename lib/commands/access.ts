@@ -187,7 +187,7 @@ const plainDeletion: Deletion = { kind: 'delete' };
  * there are some, there are no other types.
  */
 export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
-  return ports.members.allCan('collections') ? { onlyString: true } : {};
+  return ports.cluster.members.allCan('collections') ? { onlyString: true } : {};
 }
 
 /** Counts what a reader has found as a hit, or as a miss. */

@@ -5,9 +5,8 @@
 import { RedisError } from '../base/errors.ts';
 import type { Key } from '../replication/transactions/unit.ts';
 import { argument } from './arguments.ts';
-import type { Call, Handler } from './command.ts';
+import type { Call, Handler, QueuedCommand } from './command.ts';
 import { isOfFirstRelease } from './first-release.ts';
-import type { QueuedCommand } from './session.ts';
 
 const ownersDown = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
 const tracked = 'ERR a connection that tracks contexts can run this only at an owner of its keys';
@@ -19,9 +18,10 @@ export function noOwnerOfAll(what: 'command' | 'function' | 'script'): string {
 /** `text`: the error where no node owns all the keys, or members are too old to tell. */
 export function refuseApart({ ports, session }: Call, keys: readonly Key[], text: string): never {
   const names = keys.map(({ key }) => key);
-  const isElsewhere = typeof ports.units.nodeFor(session.db, names) === 'object';
+  const isElsewhere = typeof ports.keyspace.units.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isElsewhere) throw new RedisError(tracked);
-  const areDown = ports.members.allCan('units') && ports.units.haveCommonOwner(keys);
+  const areDown =
+    ports.cluster.members.allCan('units') && ports.keyspace.units.haveCommonOwner(keys);
   throw new RedisError(areDown ? ownersDown : text);
 }
 
@@ -35,8 +35,8 @@ export function refuseWithoutOwners(call: Call, queue: readonly QueuedCommand[])
 
 /** Whether all owners of one of these keys are down, in a ring that runs units of work. */
 export function lackOwners({ ports, session }: Call, keys: readonly Buffer[]): boolean {
-  if (!ports.members.allCan('units')) return false;
-  return keys.some((key) => ports.units.nodeFor(session.db, [key]) === 'several');
+  if (!ports.cluster.members.allCan('units')) return false;
+  return keys.some((key) => ports.keyspace.units.nodeFor(session.db, [key]) === 'several');
 }
 
 /** For a command that makes no sense key by key. */
@@ -45,7 +45,7 @@ export function refusingApart(
   text: string,
 ): Handler {
   return (call, args) => {
-    call.ports.members.requireAll('units', argument(args, 0).toString().toUpperCase());
+    call.ports.cluster.members.requireAll('units', argument(args, 0).toString().toUpperCase());
     const { db } = call.session;
     const keys = keysOf(args).map((key) => ({ db, key }));
     return refuseApart(call, keys, text);

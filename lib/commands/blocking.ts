@@ -11,7 +11,7 @@ import { Deferred, isLater, type Later } from '../base/later.ts';
 import { nullArray, type Reply } from '../redis/resp/reply.ts';
 import { argument, double, ownAll } from './arguments.ts';
 import type { Call, Handler } from './command.ts';
-import { countedKeys } from './command-index.ts';
+import { countedKeys } from './command-metadata.ts';
 import { type Alone, aloneOfCounted, isNothing, popsFromFirst } from './key-by-key.ts';
 import type { Session } from './session.ts';
 
@@ -115,7 +115,7 @@ async function waitFor(
     ended ??= reply;
     next.settle();
   };
-  const wait = ports.waits.begin(
+  const wait = ports.keyspace.waits.begin(
     session.db,
     command.keysOf(args),
     command.takenFrom && (command.lineOf?.(args) ?? ''),
@@ -230,7 +230,8 @@ async function tryEach(
 
 /** The owner of the key cannot be reached, or has not answered. */
 function isPassing({ ports }: Call, { comesBack }: Blocking, error: unknown): boolean {
-  if (hasCode(error, 'uncertain')) return comesBack === true && ports.members.allCan('parcels');
+  if (hasCode(error, 'uncertain'))
+    return comesBack === true && ports.cluster.members.allCan('parcels');
   return isUnavailable(error);
 }
 

@@ -1,7 +1,8 @@
 /** Redis' categories of commands: some follow from the flags of a row, one from its group. */
 import { categories } from '../redis/acl/catalogue.ts';
-import type { Command, CommandGroup } from './command.ts';
+import type { Command } from './command.ts';
 import { groupCategories } from './command-facts.ts';
+import type { CommandGroup } from './command-metadata.ts';
 
 const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {
   string: 'string',

@@ -13,29 +13,15 @@
 import { fromMapKey, mapKey } from '../base/bytes.ts';
 import { after, isExpected, isLater, type Later, outcomeOf } from '../base/later.ts';
 import { LinkedMap } from '../base/linked-map.ts';
-import type { Timers } from '../base/runtime/ports.ts';
+import type { System, Timers } from '../base/runtime/ports.ts';
 import { allChanged, changesTopic } from '../cluster/pubsub/channels.ts';
 import type { PubSub } from '../cluster/pubsub/pubsub.ts';
 import type { Subscriber } from '../cluster/pubsub/topics.ts';
 import { PushReply, type Reply } from '../redis/resp/reply.ts';
-import type { Client, Clients, Ports, Settings } from './ports.ts';
-import type { Session } from './session.ts';
-import { isSubscribed } from './subscribed.ts';
-
-export type CachingMode = 'default' | 'optin' | 'optout' | 'bcast';
-
-/** CLIENT TRACKING ON, with its options. */
-export interface Caching {
-  readonly mode: CachingMode;
-  readonly prefixes: readonly Buffer[];
-  readonly noLoop: boolean;
-  /** The id of the client that is told instead; 0: this one. */
-  readonly redirect: number;
-  /** What CLIENT CACHING has said for the next command. */
-  next: 'yes' | 'no' | undefined;
-  /** For a forwarded batch: collects the keys read, which the client's own node then tracks. */
-  readonly collected?: Set<string>;
-}
+import type { Client, Clients } from './clients.ts';
+import type { Caching, Session } from './session.ts';
+import { isSubscribed } from './session.ts';
+import type { Settings } from './settings.ts';
 
 /** Where clients of RESP2 listen for a client that redirects to them. */
 const invalidateChannel = Buffer.from('__redis__:invalidate');
@@ -61,6 +47,13 @@ interface Change {
   readonly by: Session | undefined;
 }
 
+interface ClientCachesDependencies {
+  readonly clients: Clients;
+  readonly pubsub: PubSub;
+  readonly settings: Settings;
+  readonly system: System;
+}
+
 export class ClientCaches implements Subscriber {
   readonly #clients: Clients;
   readonly #settings: Settings;
@@ -82,12 +75,7 @@ export class ClientCaches implements Subscriber {
   #itemCount = 0;
   #isEvictionScheduled = false;
 
-  constructor({
-    clients,
-    settings,
-    pubsub,
-    system,
-  }: Pick<Ports, 'clients' | 'pubsub' | 'settings' | 'system'>) {
+  constructor({ clients, settings, pubsub, system }: ClientCachesDependencies) {
     this.#clients = clients;
     this.#settings = settings;
     this.#pubsub = pubsub;

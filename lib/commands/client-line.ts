@@ -2,11 +2,12 @@
  * A client as CLIENT LIST shows it. The line keeps every name of Redis 7 in its order, because
  * clients read it with one long pattern. What this server does not measure is 0 there.
  */
-import type { Client, Ports } from './ports.ts';
-import { isSubscribed } from './subscribed.ts';
+import type { Client } from './clients.ts';
+import type { ConnectionsPort, Ports } from './ports.ts';
+import { isSubscribed } from './session.ts';
 import { defaultName } from './users.ts';
 
-type Around = Pick<Ports, 'clients' | 'system'>;
+type Around = Pick<Ports, 'connections' | 'system'>;
 
 export function clientLine(ports: Around, client: Client): string {
   const { session } = client;
@@ -21,7 +22,7 @@ export function clientLine(ports: Around, client: Client): string {
     ['name', session.name],
     ['age', Math.floor((nowMs - session.createdAtMs) / 1000)],
     ['idle', Math.floor(use.idleMs / 1000)],
-    ['flags', flagsOf(ports, client)],
+    ['flags', flagsOf(ports.connections, client)],
     ['db', session.db],
     ['sub', session.subscriptions?.count('channel') ?? 0],
     ['psub', session.subscriptions?.count('pattern') ?? 0],
@@ -52,7 +53,7 @@ export function clientLine(ports: Around, client: Client): string {
  * Redis' letters: O in MONITOR, P subscribed, x in MULTI, b waiting in a command, t keeps what it
  * reads, R for a client that is gone, B by prefix, c to be closed, e not evicted, T not touching.
  */
-function flagsOf({ clients }: Around, client: Client): string {
+function flagsOf({ clients }: ConnectionsPort, client: Client): string {
   const { session } = client;
   const listener = session.caching?.redirect ?? 0;
   const letters = [

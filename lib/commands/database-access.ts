@@ -3,8 +3,8 @@ import { parseInteger } from '../base/units.ts';
 import type { DatabaseUse } from '../redis/acl/decision.ts';
 import { isWord } from './arguments.ts';
 import { categoriesOf } from './categories.ts';
-import type { CommandEntry } from './command-index.ts';
-import type { QueuedCommand, Session } from './session.ts';
+import type { CommandEntry } from './command.ts';
+import type { QueuedRequest, Session } from './session.ts';
 
 const onAllDatabases = new Set(['flushall', 'swapdb', 'dyn.load']);
 /** These use the selected database although their categories do not say so. */
@@ -27,7 +27,7 @@ export function databasesOf(
 }
 
 /** Omits arguments that are not numbers, because the command itself rejects them. */
-function namedDatabases({ entry: { fullName }, args }: QueuedCommand): readonly number[] {
+function namedDatabases({ entry: { fullName }, args }: QueuedRequest): readonly number[] {
   const isIndex = (at: number): boolean =>
     (fullName === 'select' && at === 1) ||
     (fullName === 'move' && at === 2) ||
@@ -36,7 +36,7 @@ function namedDatabases({ entry: { fullName }, args }: QueuedCommand): readonly 
 }
 
 /** How far each MULTI queue has been searched for SELECT, to keep queueing linear. */
-const searched = new WeakMap<readonly QueuedCommand[], { count: number; db: number }>();
+const searched = new WeakMap<readonly QueuedRequest[], { count: number; db: number }>();
 
 /**
  * The database in which the next command will run. Inside MULTI this assumes that every queued

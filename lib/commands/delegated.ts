@@ -19,7 +19,7 @@
 import { assert } from '../base/assert.ts';
 import { ByteReader, CodecError } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { copied } from '../base/bytes.ts';
+import { copied, fromMapKey } from '../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../base/errors.ts';
 import { after, isLater, type Later } from '../base/later.ts';
 import { flatOf } from '../base/lists.ts';
@@ -32,19 +32,19 @@ import type { PeerRef } from '../replication/coordinator/common/coordinator.ts';
 import { Unanswered } from '../replication/coordinator/common/unanswered.ts';
 import { keyText } from '../replication/transactions/unit.ts';
 import type { ChangeWatch } from './client-caches.ts';
-import type { Call } from './command.ts';
-import type { CommandIndex } from './command-index.ts';
+import { tracksReads } from './client-caches.ts';
+import type { Call, CommandIndex, QueuedCommand } from './command.ts';
 import { unknownCommand, wrongArgumentCount } from './errors.ts';
-import { collectingReads, prepareTracking, writeReadKeys } from './forwarded-reads.ts';
 import type { Ports } from './ports.ts';
-import { type QueuedCommand, Session, type Watched } from './session.ts';
+import type { Caching } from './session.ts';
+import { Session, type Watched } from './session.ts';
 
 const usualBytes = 256;
 const execRequest = [Buffer.from('exec')];
 const signs = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
 
-export interface Batch {
+interface Batch {
   readonly watched: readonly Watched[];
   readonly commands: readonly (readonly Buffer[])[];
   /** See `Session.queueMayStop`. The sender counts them too. */
@@ -71,7 +71,7 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   const { db, r, w } = call.session;
   const rules = rulesForScripts(call, batch);
   // Older members would not know what that means.
-  const isCounted = batch.isCounted === true && call.ports.members.allCan('script-lines');
+  const isCounted = batch.isCounted === true && call.ports.cluster.members.allCan('script-lines');
   const { watched, commands, mayStop } = batch;
   const reportsReads = prepareTracking(call, commands, isCounted);
   // Written out, because a spread here costs as much as the rest of this function.
@@ -87,13 +87,15 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
     reportsReads,
   });
   const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
-  const { holdBack, longWaits, pubsub } = call.ports;
+  const { holdBack } = call.ports.cluster;
+  const { longWaits } = call.ports.metrics;
+  const { pubsub } = call.ports.connections;
   const ticket = holdBack.ticket(slots, 'batch');
   for (const args of commands) keepSource(call, args);
   const sending = { call, body, ticket };
   const answer = after(pubsub.settled(), () =>
     holdBack.admits(ticket)
-      ? orAnew(sending, call.ports.delegate(peer, body), timesAnew)
+      ? orAnew(sending, call.ports.cluster.delegate(peer, body), timesAnew)
       : sendLater(sending, new NotCoordinator(), timesAnew, { peer }),
   );
   const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
@@ -108,13 +110,16 @@ function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): stri
   const { user } = session;
   if (user?.limits === undefined) return undefined;
   if (!batch.commands.some((args) => ownNames.find(args)?.isScript)) return undefined;
-  ports.members.requireAll('users', 'a script of a user with limits');
+  ports.cluster.members.requireAll('users', 'a script of a user with limits');
   if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
-    ports.members.requireAll('database-acls', 'a script of a user with a db= rule');
+    ports.cluster.members.requireAll('database-acls', 'a script of a user with a db= rule');
   }
   // Members without that capability also mistake byte 0xA0 in a selector for a space.
   if (user.limits.selectors.length > 1 && user.permissions.includes('\xa0')) {
-    ports.members.requireAll('database-acls', 'a script of a user with non-ASCII selectors');
+    ports.cluster.members.requireAll(
+      'database-acls',
+      'a script of a user with non-ASCII selectors',
+    );
   }
   return user.permissions;
 }
@@ -132,7 +137,7 @@ interface Sending {
 
 /** `times`: how often it may still be sent anew. */
 function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<Buffer> {
-  sending.call.ports.holdBack.watch(sending.ticket, answer);
+  sending.call.ports.cluster.holdBack.watch(sending.ticket, answer);
   if (!isLater(answer) || times === 0) return answer;
   return answer.then(undefined, (error: unknown) => {
     if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
@@ -165,15 +170,15 @@ function sendLater(
     throw error;
   };
   const send = (): Later<Buffer> => {
-    if (ports.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
+    if (ports.health.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
     const { db, watched, commands } = decodeBatch(body);
     const used = flatOf(commands, (args) => keysOf(call, args));
-    const best = ports.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
+    const best = ports.keyspace.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
     const node = best === 'several' ? (apart ?? fail()) : best;
-    if (node !== 'here') return ports.delegate(node.peer, body);
+    if (node !== 'here') return ports.cluster.delegate(node.peer, body);
     return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
   };
-  return ports.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
+  return ports.cluster.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
 }
 
 /** The session in which a batch of another node runs. */
@@ -192,14 +197,14 @@ function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatc
   const { notifier, ports, session } = call;
   try {
     const reader = new ByteReader('an answer', copied(body));
-    const reply = readReply(reader, ports.goesOn);
+    const reply = readReply(reader, ports.health.goesOn);
     if (watch !== undefined) {
       const keys = listOf(reader, () => reader.bytes(reader.varint()));
       notifier.caches.readElsewhere(watch, keys);
     }
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
-      session.expects(ports.parcels.received(label, askedAtMs));
+      session.expects(ports.keyspace.parcels.received(label, askedAtMs));
     }
     return reply;
   } catch (error) {
@@ -222,7 +227,7 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   session.queue = batch.commands.map((args) => queuedCommand(ownNames, args));
   session.queueMayStop = batch.mayStop === true;
   session.isCountedElsewhere = batch.isCounted === true;
-  if (batch.rules !== undefined) session.user = call.ports.users.visitor(batch.rules);
+  if (batch.rules !== undefined) session.user = call.ports.connections.users.visitor(batch.rules);
   for (const watched of batch.watched) {
     session.watched.set(keyText(watched.db, watched.key), watched);
   }
@@ -230,13 +235,17 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   assert(exec !== undefined, 'the table has EXEC');
   return after(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
-    return after(call.ports.pubsub.settled(), () => encodeAnswer(call, reply));
+    return after(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
   });
 }
 
 function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   const { parcels = [] } = session;
-  const encoded = encodeReply(reply, ports.goesOn, ports.members.allCan('repeated-values'));
+  const encoded = encodeReply(
+    reply,
+    ports.health.goesOn,
+    ports.cluster.members.allCan('repeated-values'),
+  );
   const readKeys = session.caching?.collected;
   if (parcels.length === 0 && readKeys === undefined) return encoded;
   const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
@@ -324,4 +333,39 @@ function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
   const items: T[] = [];
   for (let index = 0; index < count; index += 1) items.push(readOne());
   return items;
+}
+
+// Client-side caching for scripts and transactions that another node executes. Only that node knows
+// which keys were read, so it lists them in its answer, and the client's node tracks them.
+
+/**
+ * Returns true if the executing node has to report the keys that it reads. Older members cannot, so
+ * during an upgrade the declared keys are tracked instead.
+ */
+function prepareTracking(
+  { session, ownNames, notifier, ports }: Call,
+  commands: readonly (readonly Buffer[])[],
+  isCounted: boolean,
+): boolean {
+  if (!tracksReads(session)) return false;
+  for (const args of commands) {
+    const entry = ownNames.find(args);
+    if (entry === undefined) continue;
+    // A command that this node counts has had its keys tracked by `CommandEntry.run`.
+    if (!entry.isScript && (isCounted || !entry.row.flags.includes('readonly'))) continue;
+    if (ports.cluster.members.allCan('read-reports')) return true;
+    notifier.caches.reads(session, entry.keysOf(args));
+  }
+  return false;
+}
+
+/** The tracking state of the session that executes a forwarded batch. */
+function collectingReads(): Caching {
+  const collected = new Set<string>();
+  return { mode: 'default', prefixes: [], noLoop: false, redirect: 0, next: undefined, collected };
+}
+
+function writeReadKeys(writer: ByteWriter, keys: ReadonlySet<string>): void {
+  writer.varint(keys.size);
+  for (const key of keys) writer.text(fromMapKey(key));
 }

@@ -2,8 +2,7 @@
 import type { Denial } from '../redis/acl/decision.ts';
 import type { Refused } from '../redis/acl/denial-log.ts';
 import { clientLine } from './client-line.ts';
-import type { Call } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { Call, CommandEntry } from './command.ts';
 import type { Session } from './session.ts';
 import { defaultName } from './users.ts';
 
@@ -35,8 +34,8 @@ function contextOf({ queue }: Session): Refused['context'] {
 }
 
 function note({ ports, session }: Asked, refused: Omit<Refused, 'client'>): void {
-  const client = ports.clients.byId(session.id);
-  ports.users.log.note(
+  const client = ports.connections.clients.byId(session.id);
+  ports.connections.users.log.note(
     { ...refused, client: client === undefined ? '' : clientLine(ports, client) },
     ports.system.clock.monotonicMs(),
     ports.settings.number('acllog-max-len'),

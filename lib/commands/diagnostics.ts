@@ -4,21 +4,39 @@
  */
 import { isLater, type Later, type Listener, tell } from '../base/later.ts';
 import type { LongWaits, Span, WaitReason } from '../base/runtime/long-waits.ts';
-import type { Clock } from '../base/runtime/ports.ts';
+import type { Clock, System } from '../base/runtime/ports.ts';
 import { slotOf } from '../model/ring/slots.ts';
 import { Prepared, type Reply, SimpleString } from '../redis/resp/reply.ts';
-import type { Call } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { Unit } from '../replication/transactions/unit.ts';
+import type { Client } from './clients.ts';
+import type { CommandMetadata } from './command-metadata.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
-import type { Client, Ports } from './ports.ts';
 import { type NotePage, RequestNotes } from './request-notes.ts';
 import type { Session } from './session.ts';
+import type { Settings } from './settings.ts';
 import { quoted, withoutPasswords } from './shown-requests.ts';
 import { SlowLog } from './slow-log.ts';
+import type { CommandCounters } from './statistics.ts';
 
 /** Slow commands reach the log together: so many at most, and no more often than this. */
 const slowMax = 4000;
 const slowApartMs = 100;
+
+interface MeasuredCommand extends CommandMetadata {
+  readonly counters: CommandCounters;
+}
+
+/** The session and the transaction in which a command runs. */
+interface Origin {
+  readonly session: Session;
+  readonly unit: Unit | undefined;
+}
+
+interface DiagnosticsDependencies {
+  readonly settings: Settings;
+  readonly system: System;
+  readonly longWaits: LongWaits;
+}
 
 export class Diagnostics {
   readonly latency: LatencyMonitor;
@@ -35,7 +53,7 @@ export class Diagnostics {
   #slow: Waiting[] = [];
   #loggedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ settings, system, longWaits }: Pick<Ports, 'settings' | 'system' | 'longWaits'>) {
+  constructor({ settings, system, longWaits }: DiagnosticsDependencies) {
     this.#slowLog = new SlowLog(settings, longWaits);
     this.latency = new LatencyMonitor(settings);
     this.clock = system.clock;
@@ -113,7 +131,7 @@ export class Diagnostics {
    * Shows a command that has begun to those that monitor the node of its client. Those of scripts
    * are shown where they run.
    */
-  show(entry: CommandEntry, { session, unit }: Call, args: readonly Buffer[]): void {
+  show(entry: MeasuredCommand, { session, unit }: Origin, args: readonly Buffer[]): void {
     if (entry.row.flags.includes('admin') || session.isElsewhere) return;
     const seconds = (this.clock.wallMs() / 1000).toFixed(6);
     const words = withoutPasswords(entry, args).map(quoted).join(' ');
@@ -128,7 +146,7 @@ export class Diagnostics {
 
   /** A command has begun, and is answered now or later. `args` are borrowed. */
   took(
-    entry: CommandEntry,
+    entry: MeasuredCommand,
     session: Session,
     args: readonly Buffer[],
     startedAtMs: number,
@@ -153,7 +171,7 @@ export class Diagnostics {
   }
 
   /** Adds it to the slow log. `args` are owned. */
-  log(entry: CommandEntry, session: Session, args: readonly Buffer[], time: Span): void {
+  log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: Span): void {
     const waits = this.#longWaits.during(time, entry.keysOf(args).map(slotOf));
     const shown = [...withoutPasswords(entry, args), ...shownWaits(waits)];
     const agoMs = this.clock.monotonicMs() - time.untilMs;
@@ -162,18 +180,18 @@ export class Diagnostics {
   }
 
   /** Whether the slow log shows a command that took so long. */
-  #isLogged({ row }: CommandEntry, tookMs: number): boolean {
+  #isLogged({ row }: MeasuredCommand, tookMs: number): boolean {
     return this.#slowLog.isSlow(tookMs) && !row.flags.includes('skip_slowlog');
   }
 
-  #countSpike({ row }: CommandEntry, tookMs: number): void {
+  #countSpike({ row }: MeasuredCommand, tookMs: number): void {
     if (!this.latency.isSpike(tookMs)) return;
     const event = row.flags.includes('fast') ? 'fast-command' : 'command';
     this.latency.add(event, tookMs, this.clock.wallMs());
   }
 
   /** A command that had to wait is answered. False: the slow log does not need it. */
-  waited(waiting: Waiting, entry: CommandEntry, tookMs: number): boolean {
+  waited(waiting: Waiting, entry: MeasuredCommand, tookMs: number): boolean {
     if (this.#tracksLatency) entry.counters.durations.add(tookMs);
     this.#countSpike(entry, tookMs);
     const isLogged = this.#isLogged(entry, tookMs);
@@ -188,7 +206,7 @@ const turnOver = Promise.resolve();
 /** A command whose answer is to come. */
 class Waiting implements Listener<Reply> {
   readonly #diagnostics: Diagnostics;
-  readonly #entry: CommandEntry;
+  readonly #entry: MeasuredCommand;
   readonly #session: Session;
   readonly #startedAtMs: number;
   /** Where its arguments are noted, while there is a slow log. */
@@ -198,7 +216,7 @@ class Waiting implements Listener<Reply> {
 
   constructor(
     diagnostics: Diagnostics,
-    entry: CommandEntry,
+    entry: MeasuredCommand,
     session: Session,
     startedAtMs: number,
     page: NotePage | undefined,

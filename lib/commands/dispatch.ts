@@ -5,22 +5,9 @@
  */
 import type { Later } from '../base/later.ts';
 import type { Reply } from '../redis/resp/reply.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { CommandEntry } from './command.ts';
+import type { Overlap } from './command-metadata.ts';
 import type { Session } from './session.ts';
-
-/**
- * Beyond so many arguments a request is large: it runs in slices of so many keys, with room for
- * others in between, so it does not overlap, and its bytes are copied when it is admitted.
- */
-export const largeRequestArguments = 1024;
-
-/**
- * Whether a request may start while earlier ones of its connection are unanswered; any other starts
- * when all of them are answered, and nothing starts until it is answered itself. `when decided`: it
- * may start, but what comes behind it only once its answer is certain but for the commit. `in
- * line`: it may start behind others of its kind, and nothing else behind it.
- */
-export type Overlap = boolean | 'when decided' | 'in line';
 
 export interface Dispatch {
   /** These requests of one connection come next. They are borrowed for the call. */
@@ -36,6 +23,6 @@ export interface Dispatch {
    * fault of this program (AssertionFailure) comes through, and stops the node.
    */
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply>;
-  /** A long reply is being encoded: see `Ports.goesOn`. */
+  /** A long reply is being encoded: see `HealthPort.goesOn`. */
   goesOn(): void;
 }

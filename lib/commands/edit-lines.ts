@@ -15,7 +15,7 @@ import { timesAnew } from '../cluster/leadership/succession.ts';
 import type { Reply } from '../redis/resp/reply.ts';
 import { keyText } from '../replication/transactions/unit.ts';
 import { argument, copiedAll } from './arguments.ts';
-import type { Call, Command, Handler } from './command.ts';
+import type { Call, Command, EditScheduler, Handler } from './command.ts';
 import { delegate } from './delegated.ts';
 import { noteWrite } from './key-notes.ts';
 import { replyOf, within } from './together.ts';
@@ -46,11 +46,11 @@ export function edits(handler: Handler): Pick<Command, 'handler' | 'path'> {
   return {
     path: 'edit',
     handler: (call, args) =>
-      call.batched ? handler(call, args) : call.ports.editLines.run(call, args, handler),
+      call.batched ? handler(call, args) : call.editLines.run(call, args, handler),
   };
 }
 
-export class EditLines {
+export class EditLines implements EditScheduler {
   /** By `keyText`: the keys with an unanswered edit, each with those that wait. */
   readonly #lines = new Map<string, Waiting[]>();
   readonly #storedBytes: (db: number, key: Buffer) => number | undefined;
@@ -63,7 +63,7 @@ export class EditLines {
   run(call: Call, args: readonly Buffer[], handler: Handler): Later<Reply> {
     const { session, ports } = call;
     const key = argument(args, 1);
-    const needsNone = !ports.severalMembers && this.#isShort(session.db, key);
+    const needsNone = !ports.cluster.severalMembers && this.#isShort(session.db, key);
     if (needsNone && this.#lines.size === 0) return handler(call, args);
     const name = keyText(session.db, key);
     const line = this.#lines.get(name);
@@ -92,7 +92,8 @@ export class EditLines {
 function join(line: Waiting[], call: Call, given: readonly Buffer[], handler: Handler) {
   const args = copiedAll(given);
   const bytes = args.reduce((sum, { length }) => sum + length, overheadBytes);
-  const { settings, severalMembers, system } = call.ports;
+  const { settings, system } = call.ports;
+  const { severalMembers } = call.ports.cluster;
   const sinceMs = system.clock.monotonicMs();
   const answer = new Deferred<Reply>();
   const waiting: Waiting = { call, handler, args, bytes, sinceMs, answer, deadline: undefined };
@@ -122,8 +123,8 @@ function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | 
 /** How many run together: those that ask for the same quorums, and track no contexts. */
 function countWith({ call, args, sinceMs }: Waiting, line: readonly Waiting[]): number {
   const { session, ports } = call;
-  const hasNoUnits = ports.units.nodeFor(session.db, [argument(args, 1)]) === 'several';
-  if (hasNoUnits || ports.stoodStillSince(sinceMs)) return 1;
+  const hasNoUnits = ports.keyspace.units.nodeFor(session.db, [argument(args, 1)]) === 'several';
+  if (hasNoUnits || ports.health.stoodStillSince(sinceMs)) return 1;
   let bytes = 0;
   const other = line.findIndex((one) => {
     const { r, w, contexts } = one.call.session;
@@ -152,11 +153,11 @@ function runTogether(first: Waiting, all: readonly Waiting[]): Later<readonly Re
   const { call, handler, args, sinceMs } = first;
   const { session, ports } = call;
   const { db, r, w } = session;
-  if (ports.stoodStillSince(sinceMs)) throw new NotCoordinator();
+  if (ports.health.stoodStillSince(sinceMs)) throw new NotCoordinator();
   if (all.length === 1) return after(handler(call, args), (reply) => [reply]);
   const key = argument(args, 1);
   const attempt = (movesLeft: number): Later<readonly Reply[]> => {
-    const node = ports.units.nodeFor(db, [key]);
+    const node = ports.keyspace.units.nodeFor(db, [key]);
     if (node === 'several') throw new NotCoordinator();
     if (node !== 'here') {
       for (const one of all) noteWrite(one.call, db, key);
@@ -165,7 +166,7 @@ function runTogether(first: Waiting, all: readonly Waiting[]): Later<readonly Re
         Array.isArray(reply) ? reply : all.map(() => reply),
       );
     }
-    return ports.units.run(
+    return ports.keyspace.units.run(
       { keys: [{ db, key }], r, w },
       (unit) =>
         all.map((one) => {

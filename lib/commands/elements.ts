@@ -88,7 +88,7 @@ export function together(
 /** Refuses while a member of the ring is too old to know of elements. */
 function onceAllCan(handler: Handler): Handler {
   return (call, args) => {
-    const { severalMembers, members } = call.ports;
+    const { severalMembers, members } = call.ports.cluster;
     if (severalMembers && !members.allCan('collections')) {
       members.requireAll('collections', argument(args, 0).toString().toUpperCase());
     }

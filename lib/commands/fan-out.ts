@@ -13,7 +13,7 @@ import { RedisError, StoreError } from '../base/errors.ts';
 import { Deferred, isLater, type Later } from '../base/later.ts';
 import { NotHere, type Unit } from '../replication/transactions/unit.ts';
 import type { Call } from './command.ts';
-import { largeRequestArguments } from './dispatch.ts';
+import { largeRequestArguments } from './command-metadata.ts';
 import { errorReply } from './errors.ts';
 import type { Ports } from './ports.ts';
 
@@ -114,7 +114,7 @@ class FanOut<T> {
     const first = this.#sliceEnd;
     this.#sliceEnd = Math.min(first + sliceKeys, this.#keys.length);
     const slice = this.#keys.slice(first, this.#sliceEnd);
-    if (slice.length > 1) this.#ports.prefetch(slice);
+    if (slice.length > 1) this.#ports.keyspace.prefetch(slice);
     for (const [offset, key] of slice.entries()) this.#begin(key, first + offset);
   }
 

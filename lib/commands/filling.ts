@@ -21,8 +21,8 @@ const cratesAtOnce = 4;
 const fewMax = 1000;
 
 /** Whether so many elements are stored in crates: all members have to know them. */
-export function mayFill({ severalMembers, members }: Ports, count: number): boolean {
-  return count > fewMax && (!severalMembers || members.allCan('crates'));
+export function mayFill({ cluster }: Ports, count: number): boolean {
+  return count > fewMax && (!cluster.severalMembers || cluster.members.allCan('crates'));
 }
 
 /** Puts elements in the place of none, in this turn. */
@@ -69,7 +69,8 @@ export async function storeAhead(
   writer: CrateWriter,
   steps: Iterator<void>,
 ): Promise<void> {
-  const { units, system } = ports;
+  const { units } = ports.keyspace;
+  const { system } = ports;
   const { w } = session;
   let first = 0;
   let isDone = false;

@@ -3,9 +3,10 @@
  * changed there key by key: what it does not know would fail between commands that are done. So the
  * transaction is refused before it begins, until all members are newer.
  */
+
+import type { QueuedCommand } from './command.ts';
 import { mayTravel } from './delegated.ts';
-import type { Ports } from './ports.ts';
-import type { QueuedCommand } from './session.ts';
+import type { ClusterPort } from './ports.ts';
 
 const known: ReadonlySet<string> = new Set(
   [
@@ -30,7 +31,7 @@ export function isOfFirstRelease(command: QueuedCommand): boolean {
 
 /** Throws if a member does not know what is queued. */
 export function refuseUnknownToMembers(
-  { members, severalMembers }: Pick<Ports, 'members' | 'severalMembers'>,
+  { members, severalMembers }: Pick<ClusterPort, 'members' | 'severalMembers'>,
   queue: readonly QueuedCommand[],
 ): void {
   if (!severalMembers || members.allCan('collections')) return;

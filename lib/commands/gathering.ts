@@ -9,6 +9,7 @@ import { hasCode } from '../base/errors.ts';
 import type { Later } from '../base/later.ts';
 import { sideBySide } from '../base/runtime/side-by-side.ts';
 import { Elements } from '../model/collections/elements.ts';
+import type { Element } from '../model/collections/ordering.ts';
 import { valueOfScore } from '../model/collections/scores.ts';
 import {
   Bulk,
@@ -131,4 +132,24 @@ function textOf(name: Reply): string {
 function valueIn(answer: Reply | undefined): string | undefined {
   if (answer instanceof DoubleReply) return valueOfScore(answer.value);
   return answer === 1 ? '' : undefined;
+}
+
+// The difference of sets, for SDIFF and ZDIFF.
+
+/** From this ratio of sizes on it is quicker to list a set than to ask it for each member. */
+const smallerBy = 4;
+
+/** The members of the first set that are in no other. */
+export function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
+  if (first === undefined) return;
+  // Much smaller ones are asked as one: many of them must not cost the size of the first each.
+  const larger = others.filter(({ size }) => size * smallerBy >= first.size);
+  const ofSmaller = new Elements();
+  for (const set of others) {
+    if (set.size * smallerBy < first.size) for (const { name } of set) ofSmaller.set(name, '');
+  }
+  for (const member of first) {
+    const { name } = member;
+    if (!ofSmaller.has(name) && !larger.some((set) => set.has(name))) yield member;
+  }
 }

@@ -3,8 +3,8 @@
  * then two lines for each subcommand, all of them simple strings.
  */
 import { type Reply, SimpleString } from '../redis/resp/reply.ts';
-import type { Command, CommandGroup } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { Command, CommandEntry } from './command.ts';
+import type { CommandGroup } from './command-metadata.ts';
 
 /** The row `help` of a parent; `since`: the Redis version that introduced it. */
 export function helpSubcommand(group: CommandGroup, since: string): Command {

@@ -11,23 +11,12 @@
  */
 import { type Chained, Chains } from '../base/chains.ts';
 import { Deferred, type Listener, tell } from '../base/later.ts';
-
-/**
- * How a command reaches its keys.
- *   read       asks a quorum
- *   overwrite  a plain write: its first owner stores it at once, whatever is there
- *   change     reads, then writes, at the first owner, which keeps the order of those that come
- *   unit       a unit of work: waits for those before it, and shares the next turn with others
- *   edit       as a change or as a unit, behind the other edits of its key (edit-lines.ts)
- *   context    DYN.PUT, DYN.DEL
- *   local      asks this node alone
- */
-export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'edit' | 'context' | 'local';
+import type { AccessPath } from './command-metadata.ts';
 
 /** Commands go the same way as long as nothing of this changes. */
 export interface Way {
   readonly path: AccessPath;
-  /** See `Ports.wayChanges`. */
+  /** See `ClusterPort.wayChanges`. */
   readonly changes: number;
 }
 

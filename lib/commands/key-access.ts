@@ -1,7 +1,7 @@
 /** What commands do with their keys, by their rows and the exceptions of `command-facts.ts`. */
 import { isWord } from './arguments.ts';
+import type { CommandEntry } from './command.ts';
 import { type Access, keyAccess } from './command-facts.ts';
-import type { CommandEntry } from './command-index.ts';
 
 const reads: Access = ['RO', 'access'];
 const changes: Access = ['RW', 'access', 'update'];

@@ -66,12 +66,12 @@ export function storesGathered(
   return async (call, args) => {
     const [target = emptyBytes, ...sources] = keysOf(args);
     const { session, ports } = call;
-    const node = ports.units.nodeFor(session.db, [target]);
+    const node = ports.keyspace.units.nodeFor(session.db, [target]);
     if (node === 'several' || sources.some((key) => key.equals(target))) return refuses(call, args);
     const { kind, elements, event } = await gather(call, args);
     if (node !== 'here') return replaceAt(call, node, target, { kind, elements, event });
     const needs = { keys: [{ db: session.db, key: target }], r: session.r, w: session.w };
-    return ports.units.run(needs, (unit) =>
+    return ports.keyspace.units.run(needs, (unit) =>
       unit.once(() => storeElements(within(call, unit), target, kind, elements, event)),
     );
   };

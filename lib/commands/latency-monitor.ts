@@ -2,7 +2,7 @@
  * LATENCY: spikes above `latency-monitor-threshold`, by event, at most one for each second, as in
  * Redis; and how long each command takes, in buckets that double.
  */
-import type { Settings } from './ports.ts';
+import type { Settings } from './settings.ts';
 
 /** `fast-command`: one that Redis flags `fast`. */
 export type LatencyEvent = 'command' | 'fast-command';

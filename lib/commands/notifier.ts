@@ -7,12 +7,14 @@
  * An event is told by the node that coordinated the write, once the write is there to be read.
  */
 
+import type { System } from '../base/runtime/ports.ts';
 import type { PubSub } from '../cluster/pubsub/pubsub.ts';
 import type { Update, UpdateKind } from '../model/strings/update.ts';
 import type { UpdateResult } from '../replication/coordinator/common/coordinator.ts';
 import { ClientCaches } from './client-caches.ts';
-import type { Ports } from './ports.ts';
+import type { Clients } from './clients.ts';
 import type { Session } from './session.ts';
+import type { Settings } from './settings.ts';
 import { UntoldChanges } from './untold-changes.ts';
 
 /** `letter` is that of its class in notify-keyspace-events. */
@@ -74,12 +76,20 @@ export function eventsOfUpdate<K extends UpdateKind>(
 /** What the `A` in notify-keyspace-events stands for. */
 export const usualEventClasses = 'g$lshzxetd';
 
+interface NotifierDependencies {
+  readonly clients: Clients;
+  readonly pubsub: PubSub;
+  readonly settings: Settings;
+  readonly system: System;
+  wayChanges(): number;
+}
+
 export class Notifier {
   readonly caches: ClientCaches;
   readonly #untold: UntoldChanges;
   readonly #pubsub: PubSub;
 
-  constructor(ports: Pick<Ports, 'clients' | 'pubsub' | 'settings' | 'system' | 'wayChanges'>) {
+  constructor(ports: NotifierDependencies) {
     const { settings, pubsub } = ports;
     this.caches = new ClientCaches(ports);
     this.#untold = new UntoldChanges(ports, () => this.caches.flushed());

@@ -9,7 +9,7 @@ import type { ErrorReply } from '../redis/resp/reply.ts';
 import type { Key } from '../replication/transactions/unit.ts';
 import type { Place } from '../storage/records/place.ts';
 import { isWord } from './arguments.ts';
-import type { QueuedCommand } from './session.ts';
+import type { QueuedCommand } from './command.ts';
 
 /** Whether a command replaces its second key, whatever that holds. */
 const replacesTarget = new Map<string, (args: readonly Buffer[]) => boolean>([

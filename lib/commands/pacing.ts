@@ -1,5 +1,5 @@
 /**
- * Loops of a command over very many elements. Their steps are signs of life (`Ports.goesOn`), so
+ * Loops of a command over very many elements. Their steps are signs of life (`HealthPort.goesOn`), so
  * that the other members of a ring do not take this node for down.
  */
 import { longMin } from '../base/long-turns.ts';
@@ -10,7 +10,7 @@ import type { Call } from './command.ts';
 /** As `Array.from`. */
 export function mapPaced<T, U>({ ports }: Call, items: Iterable<T>, make: (item: T) => U): U[] {
   const made: U[] = [];
-  for (const item of items) if (made.push(make(item)) >= longMin) ports.goesOn();
+  for (const item of items) if (made.push(make(item)) >= longMin) ports.health.goesOn();
   return made;
 }
 
@@ -42,7 +42,7 @@ export function sortedPaced<T>(
   let count = 0;
   return items.toSorted((a, b) => {
     count += 1;
-    if (count % comparisonsPerStep === 0) ports.goesOn();
+    if (count % comparisonsPerStep === 0) ports.health.goesOn();
     return compare(a, b);
   });
 }

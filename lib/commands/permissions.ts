@@ -10,11 +10,10 @@ import {
 } from '../redis/acl/decision.ts';
 import type { Rights } from '../redis/acl/rights.ts';
 import { isWord } from './arguments.ts';
-import type { Call } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { Call, CommandEntry, QueuedCommand } from './command.ts';
 import { databasesOf, nextDatabase } from './database-access.ts';
 import { accessTo } from './key-access.ts';
-import type { QueuedCommand, Session } from './session.ts';
+import type { Session } from './session.ts';
 
 /** Undefined: it may, which is decided at once for a user that may do everything. */
 export function denialFor(

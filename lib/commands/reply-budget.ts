@@ -5,9 +5,8 @@
 import { oversizedReply, PackedReply, type Reply } from '../redis/resp/reply.ts';
 import { encodeReply } from '../redis/resp/reply-codec.ts';
 import { itemCount, replyBytes } from '../redis/resp/reply-size.ts';
-import type { Call } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
-import { outputLimit } from './output-limit.ts';
+import type { Call, CommandEntry } from './command.ts';
+import { outputLimit } from './settings.ts';
 
 /** Smaller replies are simply built. The connection applies the limit to them. */
 const uncheckedBytes = 4 * 1024 * 1024;
@@ -46,7 +45,7 @@ export class ReplyBudget {
     if (before <= uncheckedBytes || !isData) return admitted;
     const bytes = this.#bytes - before;
     if (bytes >= itemCount(admitted) * packedItemBytesMax) return admitted;
-    return new PackedReply(encodeReply(admitted, this.#call.ports.goesOn), bytes);
+    return new PackedReply(encodeReply(admitted, this.#call.ports.health.goesOn), bytes);
   }
 
   /** True if the command has no effect other than a reply that would be discarded. */

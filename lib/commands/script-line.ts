@@ -39,10 +39,10 @@ export function inLine(
   const kind = { inside, alone: asUnit(inside, keysOf, apart) };
   return (call, args) => {
     const { session, ports, unit, settledHere } = call;
-    const mayWait = ports.severalMembers && session.contexts === undefined;
+    const mayWait = ports.cluster.severalMembers && session.contexts === undefined;
     if (unit !== undefined || settledHere || !mayWait) return kind.alone(call, args);
-    session.scripts ??= new ScriptLine();
-    const line = session.scripts;
+    const line = session.scripts instanceof ScriptLine ? session.scripts : new ScriptLine();
+    session.scripts = line;
     if (!line.isRunning) return line.begin(call, kind.alone(call, args));
     const kept = copiedAll(args);
     const sinceMs = ports.system.clock.monotonicMs();
@@ -50,7 +50,7 @@ export function inLine(
   };
 }
 
-export class ScriptLine {
+class ScriptLine {
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
   /** The first so many have failed together, and run one by one. */
@@ -97,7 +97,7 @@ export class ScriptLine {
       if (isOfOne) this.#suspects = scripts.length;
       end(isOfOne ? 0 : scripts.length, (answer) => answer.fail(error));
     };
-    const heldUp = scripts.filter(({ sinceMs }) => call.ports.stoodStillSince(sinceMs));
+    const heldUp = scripts.filter(({ sinceMs }) => call.ports.health.stoodStillSince(sinceMs));
     if (heldUp.length > 0) {
       end(heldUp.length, (answer) => answer.fail(new NotCoordinator()));
       return;
@@ -116,9 +116,9 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
   const { db, r, w } = session;
   const alone = (): Later<readonly Reply[]> =>
     after(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
-  if (scripts.length === 1 || !ports.members.allCan('script-lines')) return alone();
+  if (scripts.length === 1 || !ports.cluster.members.allCan('script-lines')) return alone();
   const keys = scripts.flatMap((script) => script.keys);
-  const node = ports.units.nodeFor(db, keys);
+  const node = ports.keyspace.units.nodeFor(db, keys);
   if (node === 'several') return alone();
   if (node !== 'here') {
     for (const key of keys) noteWrite(call, db, key);
@@ -130,7 +130,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
   }
   const needs = { keys: keys.map((key) => ({ db, key })), r, w, recipient: session };
   const inTurn = untilTurnEnds(ports.system, scripts);
-  return ports.units.run(
+  return ports.keyspace.units.run(
     needs,
     (unit) => {
       const inside = within(call, unit);

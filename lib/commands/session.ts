@@ -2,17 +2,15 @@ import type { Later } from '../base/later.ts';
 import type { ClientSubscriptions } from '../cluster/pubsub/channels.ts';
 import { Replies, type Reply } from '../redis/resp/reply.ts';
 import type { Parcel, Recipient } from '../replication/transactions/unit.ts';
-import type { Caching } from './client-caches.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { CommandMetadata } from './command-metadata.ts';
 import type { KeysInFlight } from './in-flight.ts';
-import type { ScriptLine } from './script-line.ts';
 import type { SeenContexts } from './seen-contexts.ts';
 import type { User } from './users.ts';
 import type { WrittenKeys } from './written-keys.ts';
 
 /** A command waiting for EXEC; owns its bytes. */
-export interface QueuedCommand {
-  readonly entry: CommandEntry;
+export interface QueuedRequest {
+  readonly entry: CommandMetadata;
   readonly args: readonly Buffer[];
 }
 
@@ -88,7 +86,7 @@ export class Session implements Recipient {
   isPaused = false;
 
   /** Set between MULTI and EXEC. */
-  queue: QueuedCommand[] | undefined;
+  queue: QueuedRequest[] | undefined;
   /** A queued command was refused, so EXEC will be. */
   queueFailed = false;
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
@@ -124,7 +122,7 @@ export class Session implements Recipient {
   /** Only in a ring of several members: what its unanswered commands use. */
   inFlight: KeysInFlight | undefined;
   /** Likewise: its scripts that are unanswered. */
-  scripts: ScriptLine | undefined;
+  scripts: { readonly isOpen: boolean } | undefined;
   /** Likewise: what it has written, for WAIT. */
   written: WrittenKeys | undefined;
 
@@ -205,4 +203,29 @@ export class Session implements Recipient {
     if (this.wait === undefined) parcel.confirm();
     else parcel.giveBack();
   }
+}
+
+export type CachingMode = 'default' | 'optin' | 'optout' | 'bcast';
+
+/** CLIENT TRACKING ON, with its options. */
+export interface Caching {
+  readonly mode: CachingMode;
+  readonly prefixes: readonly Buffer[];
+  readonly noLoop: boolean;
+  /** The id of the client that is told instead; 0: this one. */
+  readonly redirect: number;
+  /** What CLIENT CACHING has said for the next command. */
+  next: 'yes' | 'no' | undefined;
+  /** For a forwarded batch: collects the keys read, which the client's own node then tracks. */
+  readonly collected?: Set<string>;
+}
+
+/** Listens to something now: Redis' client type `pubsub`. */
+export function isSubscribed({ subscriptions }: Session): boolean {
+  return subscriptions !== undefined && !subscriptions.isEmpty;
+}
+
+/** RESP2 cannot tell a message from the answer to another command. */
+export function takesOnlyMessages(session: Session): boolean {
+  return session.protocol === 2 && isSubscribed(session);
 }

@@ -1,6 +1,6 @@
 /** Requests as operators see them, in MONITOR and SLOWLOG. */
 import { isWord } from './arguments.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { CommandMetadata } from './command-metadata.ts';
 
 const redacted = Buffer.from('(redacted)');
 /** Directives that hold a password, or the user it is for, under all their names. */
@@ -10,7 +10,7 @@ const truncated = /\.\.\. \(\d+ more bytes\)$/;
 
 /** The request without its passwords. */
 export function withoutPasswords(
-  { fullName }: CommandEntry,
+  { fullName }: CommandMetadata,
   args: readonly Buffer[],
 ): readonly Buffer[] {
   const kept = { auth: 1, 'acl|setuser': 2 }[fullName];

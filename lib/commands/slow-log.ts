@@ -4,8 +4,8 @@
  * small whatever clients send.
  */
 import type { LongWaits } from '../base/runtime/long-waits.ts';
-import type { Settings } from './ports.ts';
 import type { Session } from './session.ts';
+import type { Settings } from './settings.ts';
 
 export interface SlowRequest {
   readonly id: number;

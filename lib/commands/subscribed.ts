@@ -4,17 +4,6 @@ import { type ClientKind, ClientSubscriptions, clientKinds } from '../cluster/pu
 import type { Subscriber } from '../cluster/pubsub/topics.ts';
 import type { Reply } from '../redis/resp/reply.ts';
 import type { Call } from './command.ts';
-import type { Session } from './session.ts';
-
-/** Listens to something now: Redis' client type `pubsub`. */
-export function isSubscribed({ subscriptions }: Session): boolean {
-  return subscriptions !== undefined && !subscriptions.isEmpty;
-}
-
-/** RESP2 cannot tell a message from the answer to another command. */
-export function takesOnlyMessages(session: Session): boolean {
-  return session.protocol === 2 && isSubscribed(session);
-}
 
 /** Ends with the connection. */
 export function subscriptionsOf(
@@ -25,14 +14,15 @@ export function subscriptionsOf(
   const held = new ClientSubscriptions();
   session.subscriptions = held;
   session.onLeave(() => {
-    for (const kind of clientKinds) ports.pubsub.unsubscribe(kind, held.names(kind), subscriber);
+    for (const kind of clientKinds)
+      ports.connections.pubsub.unsubscribe(kind, held.names(kind), subscriber);
   });
   return held;
 }
 
 /** Runs a transaction that may subscribe. Messages that come meanwhile go behind its reply. */
 export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply> {
-  const client = call.ports.clients.byId(call.session.id);
+  const client = call.ports.connections.clients.byId(call.session.id);
   if (client === undefined) return run();
   const held = subscriptionsOf(call, client);
   const reply = new Deferred<Reply>();
@@ -44,9 +34,9 @@ export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply
 }
 
 export function unsubscribe({ session, ports }: Call, kind: ClientKind, name: Buffer): void {
-  const client = ports.clients.byId(session.id);
+  const client = ports.connections.clients.byId(session.id);
   if (client === undefined || session.subscriptions?.remove(kind, name) !== true) return;
-  ports.pubsub.unsubscribe(kind, [name], client);
+  ports.connections.pubsub.unsubscribe(kind, [name], client);
 }
 
 /** Without a word to the client (RESET). */

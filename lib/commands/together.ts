@@ -13,13 +13,12 @@ import { notHere, type Unit } from '../replication/transactions/unit.ts';
 import type { LookUp } from '../storage/replica/look-up.ts';
 import { noOwnerOfAll, refusingApart } from './apart.ts';
 import { copiedAll } from './arguments.ts';
-import type { Call, Handler } from './command.ts';
-import type { CommandEntry } from './command-index.ts';
+import type { Call, CommandEntry, Handler, QueuedCommand } from './command.ts';
 import { delegate } from './delegated.ts';
 import { errorReply, RelayedError } from './errors.ts';
 import { noteWrite } from './key-notes.ts';
 import { Overwrites } from './overwrites.ts';
-import type { QueuedCommand, Session } from './session.ts';
+import type { Session } from './session.ts';
 
 /**
  * The call of a command inside a unit of work. Written out, because a spread makes an object of
@@ -34,6 +33,7 @@ export function within(call: Call, unit: Unit, session: Session = call.session):
     commands: call.commands,
     ownNames: call.ownNames,
     pause: call.pause,
+    editLines: call.editLines,
     scripts: call.scripts,
     functions: call.functions,
     notifier: call.notifier,
@@ -148,12 +148,12 @@ export function asUnit(
     const { session, ports } = call;
     const { db, contexts } = session;
     const keys = keysOf(args);
-    const node = ports.units.nodeFor(db, keys, targetOf?.(args));
+    const node = ports.keyspace.units.nodeFor(db, keys, targetOf?.(args));
     // Key by key it takes several turns.
     if (node === 'several') return apart(call, copiedAll(args));
     if (node !== 'here' && !call.settledHere) {
       if (contexts === undefined) return delegateOne(call, node, args, keys);
-      if (!ports.units.mayRunHere(db, keys)) {
+      if (!ports.keyspace.units.mayRunHere(db, keys)) {
         return travels ? delegateOne(call, node, args, keys) : apart(call, copiedAll(args));
       }
     }
@@ -162,7 +162,7 @@ export function asUnit(
     const ignores = targetOf && new Overwrites(db, () => asQueue(call, kept)).ignores;
     const named = keys.map((key) => ({ db, key }));
     const needs = { keys: named, r, w, looksUp, ignores, recipient: session };
-    const answer = ports.units.run(
+    const answer = ports.keyspace.units.run(
       needs,
       (unit) => withFork(session, unit, () => unit.once(() => handler(within(call, unit), kept))),
       movesLeft > 0 && !call.settledHere ? () => run(call, kept, movesLeft - 1) : undefined,

@@ -1,6 +1,6 @@
 /** Commands that a command runs for itself: none of them is counted, shown or logged. */
 import type { Call } from './command.ts';
-import { CommandIndex } from './command-index.ts';
+import { CommandIndex } from './command.ts';
 import { Diagnostics } from './diagnostics.ts';
 import { Session } from './session.ts';
 import { Statistics } from './statistics.ts';
@@ -17,8 +17,12 @@ export function unseen(call: Call): Call {
     statistics,
     commands,
     ownNames: commands,
-    diagnostics: new Diagnostics(ports),
-    coordinator: ports.coordinator,
+    diagnostics: new Diagnostics({
+      system: ports.system,
+      settings: ports.settings,
+      longWaits: ports.metrics.longWaits,
+    }),
+    coordinator: ports.keyspace.coordinator,
     batched: false,
     unit: undefined,
     settledHere: false,

@@ -3,16 +3,20 @@
  * answered `-UNCERTAIN`, and an expiry that each owner has left to another one, because they
  * disagreed on which is the first. Their keys are not remembered: the clients drop everything.
  */
-import type { Timer } from '../base/runtime/ports.ts';
-import type { Ports } from './ports.ts';
-
-type UntoldPorts = Pick<Ports, 'settings' | 'system' | 'wayChanges'>;
+import type { System, Timer } from '../base/runtime/ports.ts';
+import type { Settings } from './settings.ts';
 
 /** Clients drop everything no more often than this. */
 const lookMs = 500;
 
+interface UntoldChangesDependencies {
+  readonly settings: Settings;
+  readonly system: System;
+  wayChanges(): number;
+}
+
 export class UntoldChanges {
-  readonly #ports: UntoldPorts;
+  readonly #ports: UntoldChangesDependencies;
   readonly #tellAll: () => void;
   #timer: Timer | undefined;
   /** The instants are by the monotonic clock. */
@@ -22,7 +26,7 @@ export class UntoldChanges {
   /** By then the last uncertain write has reached the owners that are there. */
   #landedAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(ports: UntoldPorts, tellAll: () => void) {
+  constructor(ports: UntoldChangesDependencies, tellAll: () => void) {
     this.#ports = ports;
     this.#tellAll = tellAll;
   }

@@ -22,8 +22,17 @@ import {
 } from '../redis/acl/rights.ts';
 import type { Selector } from '../redis/acl/selector.ts';
 import { readUsers } from '../redis/acl/user-lines.ts';
-import type { Settings } from './ports.ts';
-import type { Session } from './session.ts';
+import type { Settings } from './settings.ts';
+
+/** The identity and authentication state of a session. */
+interface Login {
+  readonly id: number;
+  readonly address: string;
+  readonly localAddress: string;
+  readonly createdAtMs: number;
+  authenticated: boolean;
+  user: User | undefined;
+}
 
 export class User {
   readonly name: string;
@@ -268,7 +277,7 @@ export class Users {
   }
 
   /** A connection that is new, or begins anew. */
-  welcome(session: Session): void {
+  welcome(session: Login): void {
     session.user = this.default;
     session.authenticated = this.default.isOpen;
   }
@@ -277,7 +286,7 @@ export class Users {
    * Logs a new connection in as the first enabled user that its verified TLS certificate names.
    * Without a match the connection remains the default user, and ACL LOG records the attempt.
    */
-  authenticateByCertificate(session: Session, identities: readonly string[]): void {
+  authenticateByCertificate(session: Login, identities: readonly string[]): void {
     const names = identities.map((identity) => Buffer.from(identity).toString('latin1'));
     const user = names.map((name) => this.find(name)).find((found) => found?.rights.isOn);
     if (user !== undefined) {

@@ -23,7 +23,7 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
   const owned = own(key);
   return after(call.coordinator.readRecord(db, owned), (record) => {
     if (record === undefined) return '';
-    const lastLife = record.vv.length === 0 ? call.ports.lastLife(db, owned) : 0;
+    const lastLife = record.vv.length === 0 ? call.ports.keyspace.lastLife(db, owned) : 0;
     if (lastLife > 0) return isGone + lastLife;
     const nowMs = wallMsOf(call);
     if (!holdsCollection(record) || visible(record, nowMs) === undefined) {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/later.ts';
 import type { Topic } from '../../lib/cluster/pubsub/topics.ts';
-import type { Caching } from '../../lib/commands/client-caches.ts';
+import type { Caching } from '../../lib/commands/session.ts';
 import { Frame } from '../support/fake-ports.ts';
 
 const caching: Caching = {

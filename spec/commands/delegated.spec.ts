@@ -124,7 +124,7 @@ describe('EXEC over a ring', () => {
       `${mine} can't access at least one of the keys mentioned in the command arguments`,
     ]);
     expect(await pair.run("EVAL return{redis.call('append','p','1')} 1 p")).to.deep.equal([1]);
-    const [last] = pair.peer.ports.users.log.entries;
+    const [last] = pair.peer.ports.connections.users.log.entries;
     expect(last).to.deep.include({ user: 'u', object: 'x', context: 'lua', count: 1 });
     expect(pair.peers).to.deep.equal(['n2', 'n2', 'n2']);
   });
@@ -134,7 +134,7 @@ describe('EXEC over a ring', () => {
     const requireAll = (_: string, what: string): never => {
       throw new RedisError(`ERR ${what} has to wait`);
     };
-    Object.assign(pair.home.ports, { members: { allCan: () => false, requireAll } });
+    Object.assign(pair.home.ports.cluster, { members: { allCan: () => false, requireAll } });
     await pair.run('acl setuser u on nopass ~p +@all');
     await pair.run('auth u x');
     expect(await pair.run('EVAL return{1} 1 p')).to.equal(

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../lib/base/errors.ts';
 import { after } from '../../lib/base/later.ts';
-import { largeRequestArguments } from '../../lib/commands/dispatch.ts';
+import { largeRequestArguments } from '../../lib/commands/command-metadata.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import type { Coordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
 import { Frame, plain } from '../support/fake-ports.ts';
@@ -133,7 +133,7 @@ describe('a request with very many keys', () => {
     it(`holds the keys until ${command} has begun its last write, beside older members`, async () => {
       const frame = new Frame();
       frame.units.isOff = true;
-      frame.ports.members.allCan = () => false;
+      frame.ports.cluster.members.allCan = () => false;
       const session = frame.connect();
       const exclusive: Coordinator['exclusive'] = frame.coordinator.exclusive.bind(
         frame.coordinator,

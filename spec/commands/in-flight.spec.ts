@@ -5,7 +5,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Deferred, isLater, type Later, nothing, outcomeOf } from '../../lib/base/later.ts';
-import { type AccessPath, KeysInFlight } from '../../lib/commands/in-flight.ts';
+import type { AccessPath } from '../../lib/commands/command-metadata.ts';
+import { KeysInFlight } from '../../lib/commands/in-flight.ts';
 import type { Session } from '../../lib/commands/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../support/fake-ports.ts';
@@ -135,7 +136,9 @@ describe('commands of one connection over a ring', () => {
       const session = frame.connect();
       const gate = new Deferred<void>();
       frame.coordinator.lag = () => gate;
-      const context = frame.ports.contexts.seal(0, Buffer.from('k'), [{ actor: 1, stamp: 1 }]);
+      const context = frame.ports.keyspace.contexts.seal(0, Buffer.from('k'), [
+        { actor: 1, stamp: 1 },
+      ]);
       const reply = frame.start(session, first.replace('ctx', context));
       expect(isLater(reply)).to.equal(true);
       frame.coordinator.lag = undefined;

@@ -15,7 +15,9 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, at)
 
 describe('a result of very many elements', () => {
   function storing(count: number, name: string, allCan: boolean): () => unknown {
-    const call = { ports: { severalMembers: true, members: { allCan: () => allCan } } };
+    const call = {
+      ports: { cluster: { severalMembers: true, members: { allCan: () => allCan } } },
+    };
     const elements = new Array(count).fill([name, '']);
     const event = setEvent('sunionstore');
     return () => storeElements(call as unknown as Call, Buffer.from('k'), 'set', elements, event);

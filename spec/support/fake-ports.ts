@@ -9,19 +9,19 @@ import { isLater, type Later, nothing } from '../../lib/base/later.ts';
 import { LongWaits } from '../../lib/base/runtime/long-waits.ts';
 import { HoldBack } from '../../lib/cluster/leadership/hold-back.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
+import type { Client, ClientUse, Traffic } from '../../lib/commands/clients.ts';
 import type { Command } from '../../lib/commands/command.ts';
 import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { EditLines } from '../../lib/commands/edit-lines.ts';
 import type {
-  Client,
-  ClientUse,
+  ClusterPort,
+  HealthPort,
+  KeyspacePort,
   Ports,
   ProcessView,
   Ring,
   RingChanges,
-  Traffic,
 } from '../../lib/commands/ports.ts';
 import { Saves } from '../../lib/commands/saves.ts';
 import { Session } from '../../lib/commands/session.ts';
@@ -151,12 +151,12 @@ export class Frame {
     remove: noChange,
     plan: noChange,
   };
-  keysInSlot: Ports['keysInSlot'] = () => 0;
+  keysInSlot: KeyspacePort['keysInSlot'] = () => 0;
   /** Why the node must not serve. */
-  refusal: ReturnType<Ports['refusal']>;
-  outage: ReturnType<Ports['outage']>;
+  refusal: ReturnType<HealthPort['refusal']>;
+  outage: ReturnType<HealthPort['outage']>;
   /** The specs of batches that travel put a transport here. */
-  delegate: Ports['delegate'] = () => {
+  delegate: ClusterPort['delegate'] = () => {
     throw new Error('no peer is expected');
   };
   shutdowns = 0;
@@ -186,7 +186,7 @@ export class Frame {
   connect(localAddress = '127.0.0.1:6379'): Session {
     const id = this.clients.length + 1;
     const session = new Session(id, `127.0.0.1:${50_000 + id}`, localAddress, this.#nowMs);
-    this.ports.users.welcome(session);
+    this.ports.connections.users.welcome(session);
     this.clients.push(new FakeClient(session));
     return session;
   }
@@ -227,81 +227,95 @@ export class Frame {
     return {
       system,
       settings: this.settings,
-      users: usersOf(this.settings),
-      files,
-      saves: new Saves(files, system),
-      longWaits: this.longWaits,
-      units: this.units,
-      coordinator: this.coordinator,
-      editLines: new EditLines(() => undefined),
-      libraryNames: { atStart: [], keep: nothing },
-      otherScripts: {
-        share: nothing,
-        flush: nothing,
-        functionsChanged: nothing,
-        find: async () => undefined,
+      keyspace: {
+        units: this.units,
+        coordinator: this.coordinator,
+        storedBytes: () => undefined,
+        parcels: {
+          received: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
+        },
+        waits: {
+          begin: () => ({
+            goOn: nothing,
+            standAside: nothing,
+            retry: (again) => system.timers.after(200, again),
+            end: nothing,
+          }),
+          count: 0,
+        },
+        contexts: contextCodec(Buffer.alloc(16, 7), system.hashes),
+        keysInSlot: (slot) => this.keysInSlot(slot),
+        lastLife: () => 0,
+        prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       },
-      parcels: {
-        received: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
-      },
-      waits: {
-        begin: () => ({
-          goOn: nothing,
-          standAside: nothing,
-          retry: (again) => system.timers.after(200, again),
-          end: nothing,
+      cluster: {
+        otherScripts: {
+          share: nothing,
+          flush: nothing,
+          functionsChanged: nothing,
+          find: async () => undefined,
+        },
+        ring: () => this.ring,
+        members: { allCan: () => true, requireAll: () => undefined },
+        slotMap: () => this.slotMap,
+        changes: this.changes,
+        severalMembers: this.coordinator.quorum().n > 1,
+        wayChanges: () => 0,
+        holdBack: new HoldBack({
+          system,
+          coordinatorOf: () => 0,
+          layout: () => 1,
+          isFilledSoon: () => false,
+          isChanging: () => false,
+          isWaking: () => false,
+          timeoutMs: () => 5000,
         }),
-        count: 0,
+        delegate: (peer, body) => this.delegate(peer, body),
       },
-      clients: {
-        numberAbove: nothing,
-        all: () => clients,
-        byId: (id) => clients.find(({ session }) => session.id === id),
-        get count() {
-          return clients.length;
+      health: {
+        goesOn: () => {},
+        refusal: () => this.refusal,
+        diskRefusal: () => undefined,
+        outage: () => this.outage,
+        stoodStillSince: () => false,
+      },
+      connections: {
+        users: usersOf(this.settings),
+        clients: {
+          numberAbove: nothing,
+          all: () => clients,
+          byId: (id) => clients.find(({ session }) => session.id === id),
+          get count() {
+            return clients.length;
+          },
+        },
+        traffic: this.traffic,
+        pubsub: this.pubsub,
+      },
+      disk: {
+        files,
+        saves: new Saves(files, system),
+        libraryNames: { atStart: [], keep: nothing },
+      },
+      metrics: {
+        longWaits: this.longWaits,
+        persistence: () => [['loading', 0]],
+        dynamo: () => [['node_id', selfId]],
+        damagedRecords: () => 0,
+        expiredKeys: () => 5,
+        resetStatistics: () => {
+          this.resets += 1;
         },
       },
-      traffic: this.traffic,
-      pubsub: this.pubsub,
-      contexts: contextCodec(Buffer.alloc(16, 7), system.hashes),
-      ring: () => this.ring,
-      members: { allCan: () => true, requireAll: () => undefined },
-      slotMap: () => this.slotMap,
-      keysInSlot: (slot) => this.keysInSlot(slot),
-      lastLife: () => 0,
-      changes: this.changes,
-      goesOn: () => {},
-      prefetch: (keys) => this.prefetched.push(...keys.map(String)),
-      refusal: () => this.refusal,
-      diskRefusal: () => undefined,
-      outage: () => this.outage,
-      severalMembers: this.coordinator.quorum().n > 1,
-      stoodStillSince: () => false,
-      wayChanges: () => 0,
-      holdBack: new HoldBack({
-        system,
-        coordinatorOf: () => 0,
-        layout: () => 1,
-        isFilledSoon: () => false,
-        isChanging: () => false,
-        isWaking: () => false,
-        timeoutMs: () => 5000,
-      }),
-      delegate: (peer, body) => this.delegate(peer, body),
-      version: '0.1.0',
-      clientPort: 6379,
-      runId: 'a'.repeat(40),
-      process: () => processView,
-      persistence: () => [['loading', 0]],
-      dynamo: () => [['node_id', selfId]],
-      timeUs: () => 1000 * this.time.wallMs(),
-      damagedRecords: () => 0,
-      expiredKeys: () => 5,
-      resetStatistics: () => {
-        this.resets += 1;
-      },
-      shutdown: () => {
-        this.shutdowns += 1;
+      server: {
+        version: '0.1.0',
+        clientPort: 6379,
+        runId: 'a'.repeat(40),
+        process: () => processView,
+        timeUs: () => 1000 * this.time.wallMs(),
+        shutdown: () => {
+          this.shutdowns += 1;
+        },
       },
     };
   }

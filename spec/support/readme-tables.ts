@@ -1,5 +1,6 @@
 /** The parts of docs/ that are printed from tables; `npm run readme` puts them in place. */
-import type { Command, CommandGroup } from '../../lib/commands/command.ts';
+import type { Command } from '../../lib/commands/command.ts';
+import type { CommandGroup } from '../../lib/commands/command-metadata.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { errorPrefixes } from '../../lib/commands/error-prefixes.ts';
 import { directives } from '../../lib/server/config/directives.ts';

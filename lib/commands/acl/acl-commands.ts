@@ -1,17 +1,18 @@
 /** ACL: the users of this node. What rules mean is in `users/`. */
 import { RedisError } from '../../base/errors.ts';
 import { categories } from '../../redis/acl/catalogue.ts';
+import { allowsChannel } from '../../redis/acl/decision.ts';
 import { describeSelector, flagsOf } from '../../redis/acl/description.ts';
 import { joinSelectors } from '../../redis/acl/rights.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, isWord } from '../arguments.ts';
+import type { Client } from '../clients.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { wrongArgumentCount, wrongSubcommand } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
 import { denialUnder } from '../permissions.ts';
 import { defaultName, type User, type UsersFile } from '../users.ts';
-import { endConnectionsOf, endForbiddenSubscribers } from './connections-of-users.ts';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
@@ -20,7 +21,7 @@ const wordsOf = (args: readonly Buffer[], from: number): string[] =>
 
 /** All rules count, or none. */
 function setUser(call: Call, args: readonly Buffer[]): Reply {
-  const { users } = call.ports;
+  const { users } = call.ports.connections;
   const [name = '', ...words] = wordsOf(args, 2);
   if (hasSpaces(name))
     throw new RedisError("ERR Usernames can't contain spaces or null characters");
@@ -41,13 +42,13 @@ function deleteUsers(call: Call, args: readonly Buffer[]): Reply {
   if (names.includes(defaultName)) {
     throw new RedisError("ERR The 'default' user cannot be removed");
   }
-  const removed = names.flatMap((name) => call.ports.users.remove(name) ?? []);
+  const removed = names.flatMap((name) => call.ports.connections.users.remove(name) ?? []);
   for (const user of removed) endConnectionsOf(call, user);
   return removed.length;
 }
 
 function getUser({ ports }: Call, args: readonly Buffer[]): Reply {
-  const { users } = ports;
+  const { users } = ports.connections;
   const user = users.find(argument(args, 2).toString('latin1'));
   if (user === undefined) return null;
   const entriesOf = (selector: Selector): readonly (readonly [string, Reply])[] => {
@@ -73,7 +74,7 @@ function categoryOr({ ports }: Call, args: readonly Buffer[]): Reply {
   const [, , category] = args;
   if (category === undefined) return categories;
   if (args.length > 3) throw new RedisError(wrongSubcommand('acl', args[1]));
-  const { catalogue } = ports.users;
+  const { catalogue } = ports.connections.users;
   const found = catalogue.categories.get(category.toString('latin1').toLowerCase());
   if (found === undefined) throw new RedisError(`ERR Unknown category '${category}'`);
   return catalogue.names.filter((name) => found.members.has(name));
@@ -101,7 +102,7 @@ function generatePassword({ ports }: Call, args: readonly Buffer[]): Reply {
 function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Reply {
   const name = argument(args, 2);
   const request = args.slice(3);
-  const user = ports.users.find(name.toString('latin1'));
+  const user = ports.connections.users.find(name.toString('latin1'));
   if (user === undefined) throw new RedisError(`ERR User '${name}' not found`);
   const entry = commands.find(request);
   if (entry === undefined) throw new RedisError(`ERR Command '${request[0]}' not found`);
@@ -118,7 +119,7 @@ function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Re
 }
 
 function fileOr({ ports }: Call): UsersFile {
-  const { file } = ports.users;
+  const { file } = ports.connections.users;
   if (file !== undefined) return file;
   throw new RedisError(
     'ERR This Redis instance is not configured to use an ACL file. You may want to specify users ' +
@@ -128,14 +129,14 @@ function fileOr({ ports }: Call): UsersFile {
 }
 
 function load(call: Call): Reply {
-  const { users } = call.ports;
+  const { users } = call.ports.connections;
   for (const user of users.load(fileOr(call))) endConnectionsOf(call, user);
   for (const user of users.all) endForbiddenSubscribers(call, user);
   return ok;
 }
 
 function save(call: Call): Reply {
-  call.ports.users.save(fileOr(call));
+  call.ports.connections.users.save(fileOr(call));
   return ok;
 }
 
@@ -144,7 +145,8 @@ const shownEntries = 10;
 function log({ ports }: Call, args: readonly Buffer[]): Reply {
   if (args.length > 3) throw new RedisError(wrongSubcommand('acl', args[1]));
   const [, , option] = args;
-  const { users, system } = ports;
+  const { users } = ports.connections;
+  const { system } = ports;
   if (isWord(option, 'reset')) {
     users.log.reset();
     return ok;
@@ -203,7 +205,7 @@ const subcommands: readonly Command[] = [
     arity: 2,
     summary: 'List the current ACL rules in ACL config file format',
     syntax: '',
-    handler: ({ ports }) => ports.users.all.map(lineOf),
+    handler: ({ ports }) => ports.connections.users.all.map(lineOf),
   },
   {
     ...operator,
@@ -211,7 +213,7 @@ const subcommands: readonly Command[] = [
     arity: 2,
     summary: 'List the username of all the configured ACL rules',
     syntax: '',
-    handler: ({ ports }) => ports.users.all.map(({ name }) => latin1(name)),
+    handler: ({ ports }) => ports.connections.users.all.map(({ name }) => latin1(name)),
   },
   {
     ...operator,
@@ -284,3 +286,36 @@ export const aclCommands: readonly Command[] = [
     subcommands,
   },
 ];
+
+// Connections end when their user is deleted, or may no longer hear what they listen to.
+
+function endConnectionsOf(call: Call, user: User): void {
+  for (const client of clientsOf(call, user)) {
+    client.session.authenticated = false;
+    end(call, client);
+  }
+}
+
+function endForbiddenSubscribers(call: Call, user: User): void {
+  if (user.limits === undefined) return;
+  const { selectors } = user.limits;
+  const mayHear = (channel: Buffer, isPattern: boolean): boolean =>
+    selectors.some((selector) => allowsChannel(selector, { channel, isPattern }));
+  for (const client of clientsOf(call, user)) {
+    const held = client.session.subscriptions;
+    const isForbidden = (['channel', 'pattern', 'shard'] as const).some((kind) =>
+      held?.names(kind).some((name) => !mayHear(name, kind === 'pattern')),
+    );
+    if (isForbidden) end(call, client);
+  }
+}
+
+function clientsOf({ ports }: Call, user: User): readonly Client[] {
+  return ports.connections.clients.all().filter(({ session }) => session.user === user);
+}
+
+/** One's own connection has its answer first. */
+function end({ session }: Call, client: Client): void {
+  if (client.session === session) session.closing = true;
+  else client.kill('now');
+}

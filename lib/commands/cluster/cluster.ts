@@ -13,7 +13,7 @@ import { argument, clampedInteger } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
 import { clusterDisabled } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
-import { isCluster } from '../ports.ts';
+import { isCluster } from '../settings.ts';
 import { infoView, nodesView, shardsView, slotsView } from './cluster-views.ts';
 import { shownMap } from './shown-map.ts';
 
@@ -28,7 +28,7 @@ function inCluster(handler: Handler): Handler {
 const countKeysInSlot: Handler = ({ ports }, args) => {
   const slot = clampedInteger(argument(args, 2));
   if (!isSlot(slot)) throw new RedisError('ERR Invalid slot');
-  return ports.keysInSlot(slot);
+  return ports.keyspace.keysInSlot(slot);
 };
 
 function isSlot(slot: number): boolean {
@@ -67,7 +67,7 @@ const meet: Handler = ({ ports }, args) => {
   if (host === '' || !isPort(port) || !isPort(peerPort)) {
     throw new RedisError(`ERR Invalid node address specified: ${host}:${port}`);
   }
-  return after(ports.changes.join(host, peerPort), () => ok);
+  return after(ports.cluster.changes.join(host, peerPort), () => ok);
 };
 
 /** The offset that Redis assumes. */
@@ -95,7 +95,7 @@ const forget: Handler = (call, args) => {
 /** The member that the third argument names. */
 function known({ ports }: Call, args: readonly Buffer[]): { id: string; isSelf: boolean } {
   const id = argument(args, 2).toString();
-  const { members, self } = ports.slotMap();
+  const { members, self } = ports.cluster.slotMap();
   const index = members.findIndex((member) => member.id === id);
   if (index < 0) throw new RedisError(`ERR Unknown node ${id}`);
   return { id, isSelf: index === self };
@@ -108,7 +108,7 @@ function aboutMember(answer: Reply): Handler {
   };
 }
 
-const myId: Handler = ({ ports }) => ports.ring().selfId;
+const myId: Handler = ({ ports }) => ports.cluster.ring().selfId;
 
 const group = { group: 'cluster' } as const;
 const view = { ...group, flags: ['stale'], arity: 2, syntax: '' } as const;

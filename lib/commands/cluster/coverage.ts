@@ -3,21 +3,27 @@
  * commands on keys are refused even if their own slot is available.
  */
 import type { SlotMap } from '../../model/ring/slot-map.ts';
-import type { CommandEntry } from '../command-index.ts';
-import { isCluster, type Ports } from '../ports.ts';
+import type { CommandMetadata } from '../command-metadata.ts';
 import type { Session } from '../session.ts';
+import type { Settings } from '../settings.ts';
+import { isCluster } from '../settings.ts';
 
 const down = 'CLUSTERDOWN The cluster is down';
 const readOnly = `${down} and only accepts read commands`;
 const shardCommands = new Set(['spublish', 'ssubscribe', 'sunsubscribe']);
 
+interface CoverageDependencies {
+  readonly settings: Settings;
+  slotMap(): SlotMap;
+}
+
 export class Coverage {
-  readonly #ports: Pick<Ports, 'settings' | 'slotMap'>;
+  readonly #ports: CoverageDependencies;
   #isRequired = false;
   #checkedMap: SlotMap | undefined;
   #hasGap = false;
 
-  constructor(ports: Pick<Ports, 'settings' | 'slotMap'>) {
+  constructor(ports: CoverageDependencies) {
     this.#ports = ports;
     const update = (): void => {
       this.#isRequired = isCluster(ports) && this.#isOn('cluster-require-full-coverage');
@@ -27,7 +33,7 @@ export class Coverage {
   }
 
   /** Returns the error for a request, or undefined if it may run. */
-  refusalOf(session: Session, entry: CommandEntry, args: readonly Buffer[]): string | undefined {
+  refusalOf(session: Session, entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
     if (!this.#isRequired || !this.#isDown()) return undefined;
     if (entry.fullName !== 'exec') return this.#refusalWhileDown(entry, args);
     for (const queued of session.queue ?? []) {
@@ -37,7 +43,7 @@ export class Coverage {
     return undefined;
   }
 
-  #refusalWhileDown(entry: CommandEntry, args: readonly Buffer[]): string | undefined {
+  #refusalWhileDown(entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
     if (shardCommands.has(entry.fullName)) {
       return this.#isOn('cluster-allow-pubsubshard-when-down') ? undefined : down;
     }

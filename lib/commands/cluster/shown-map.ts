@@ -32,7 +32,7 @@ const viewersMax = 16;
 const cache = new WeakMap<SlotMap, Map<string, ShownMap>>();
 
 export function shownMap(call: Call): ShownMap {
-  const map = call.ports.slotMap();
+  const map = call.ports.cluster.slotMap();
   const viewer = viewerOf(call);
   const key = JSON.stringify(viewer);
   const byViewer = cache.get(map) ?? new Map<string, ShownMap>();

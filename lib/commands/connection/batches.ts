@@ -8,12 +8,12 @@ import type { PeerRef } from '../../replication/coordinator/common/coordinator.t
 import type { Unit } from '../../replication/transactions/unit.ts';
 import { type LookUp, lookUpOfAll } from '../../storage/replica/look-up.ts';
 import { lackOwners, refuseWithoutOwners } from '../apart.ts';
-import type { Call } from '../command.ts';
+import type { Call, QueuedCommand } from '../command.ts';
 import { delegate, isOfRing, mayTravel } from '../delegated.ts';
 import { noteWrite } from '../key-notes.ts';
 import { Overwrites } from '../overwrites.ts';
 import { ReplyBudget } from '../reply-budget.ts';
-import type { QueuedCommand, Watched } from '../session.ts';
+import type { Watched } from '../session.ts';
 import { runInside, untilTurnEnds, withFork, within } from '../together.ts';
 import { haveChanged } from '../versions.ts';
 import { answerOf, runBatch } from './in-order.ts';
@@ -23,7 +23,7 @@ export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Re
   const { session, ports } = call;
   const { db, watched, queue, used } = batch;
   const keys = watched.length === 0 ? used : [...watched.map(({ key }) => key), ...used];
-  const node = ports.units.nodeFor(db, keys);
+  const node = ports.keyspace.units.nodeFor(db, keys);
   const elsewhere = movesLeft > 0 ? () => execWhere(call, batch, movesLeft - 1) : undefined;
   if (node === 'several') return execApart(call, watched, queue, keys);
   if (call.settledHere || node === 'here') return execTogether(call, batch, elsewhere);
@@ -31,9 +31,9 @@ export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Re
   if (session.contexts === undefined && queue.every(mayTravel)) {
     return delegateAll(call, node, watched, queue);
   }
-  if (ports.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
+  if (ports.keyspace.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
   const maySplit = session.contexts === undefined && !setsTermsForRing(queue);
-  return maySplit && ports.members.allCan('keyless-batches')
+  return maySplit && ports.cluster.members.allCan('keyless-batches')
     ? delegateSome(call, node, batch)
     : execApart(call, watched, queue, keys);
 }
@@ -122,7 +122,7 @@ function execTogether(
       return budget.finish(inTurn?.(runOne) ?? queue.map(runOne));
     });
   };
-  return ports.units.run(needs, run, elsewhere);
+  return ports.keyspace.units.run(needs, run, elsewhere);
 }
 
 /**

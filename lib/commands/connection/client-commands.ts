@@ -69,7 +69,7 @@ function unblock({ ports }: Call, args: readonly Buffer[]): Reply {
   if (reason !== undefined && !isWord(reason, 'timeout') && !isWord(reason, 'error')) {
     throw new RedisError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
-  const client = ports.clients.byId(Number(integer64(id)));
+  const client = ports.connections.clients.byId(Number(integer64(id)));
   const wait = client?.session.wait;
   if (wait === undefined) return 0;
   wait.end(isWord(reason, 'error') ? unblocked : nullArray);

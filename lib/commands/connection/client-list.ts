@@ -4,9 +4,10 @@ import { after } from '../../base/later.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { clampedInteger, integerWithin, isWord, Options } from '../arguments.ts';
 import { clientLine } from '../client-line.ts';
+import type { Client } from '../clients.ts';
 import type { Call, Handler } from '../command.ts';
-import type { Client, Ports } from '../ports.ts';
-import { isSubscribed } from '../subscribed.ts';
+import type { Ports } from '../ports.ts';
+import { isSubscribed } from '../session.ts';
 import { atAllMembers, sum } from './clients-of-ring.ts';
 
 /** The other types exist and are empty. */
@@ -23,7 +24,7 @@ export const list = atAllMembers(listHere, (replies) => {
 });
 
 function listHere(call: Call, args: readonly Buffer[]): Reply {
-  const { clients } = call.ports;
+  const { clients } = call.ports.connections;
   const [, , option, ...values] = args;
   const [type] = values;
   let shown: readonly Client[];
@@ -39,7 +40,7 @@ function listHere(call: Call, args: readonly Buffer[]): Reply {
 }
 
 export function info(call: Call): Reply {
-  const client = call.ports.clients.byId(call.session.id);
+  const client = call.ports.connections.clients.byId(call.session.id);
   return new Verbatim(client === undefined ? '' : `${clientLine(call.ports, client)}\n`);
 }
 
@@ -62,7 +63,7 @@ const killFilters: { readonly [option: string]: (value: Buffer, ports: Ports) =>
     const address = value.toString();
     return ({ session }) => session.localAddress === address;
   },
-  user: (value, { users }) => {
+  user: (value, { connections: { users } }) => {
     const user = users.find(value.toString('latin1'));
     if (user === undefined) throw new RedisError(`ERR No such user '${value}'`);
     return ({ session }) => session.user === user;
@@ -104,7 +105,7 @@ function killHere(call: Call, args: readonly Buffer[]): number {
 }
 
 function killMatching({ session, ports }: Call, matches: Filter): number {
-  const doomed = ports.clients.all().filter(matches);
+  const doomed = ports.connections.clients.all().filter(matches);
   for (const client of doomed) {
     if (client.session === session) session.closing = true;
     else client.kill('now');

@@ -7,8 +7,8 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { clampedInteger, isWord, Options } from '../arguments.ts';
-import type { Caching, CachingMode } from '../client-caches.ts';
 import type { Call } from '../command.ts';
+import type { Caching, CachingMode } from '../session.ts';
 
 interface Wanted {
   bcast: boolean;
@@ -45,7 +45,7 @@ function redirectTo({ ports }: Call, options: Options, before: number): number {
   const text = options.value();
   if (before !== 0) throw new RedisError('ERR A client can only redirect to a single other client');
   const id = clampedInteger(text);
-  if (ports.clients.byId(id) === undefined) {
+  if (ports.connections.clients.byId(id) === undefined) {
     throw new RedisError('ERR The client ID you want redirect to does not exist');
   }
   return id;
@@ -105,7 +105,7 @@ function withEveryKey(before: readonly Buffer[]): readonly Buffer[] {
 
 export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
   const { session, ports, notifier } = call;
-  const client = ports.clients.byId(session.id);
+  const client = ports.connections.clients.byId(session.id);
   const wanted = readOptions(call, args);
   if (isWord(args[2], 'off')) {
     if (client !== undefined) notifier.caches.end(client);
@@ -113,7 +113,7 @@ export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
   }
   if (!isWord(args[2], 'on')) throw new RedisError(syntaxError);
   // Members of the first release do not tell what they change.
-  ports.members.requireAll('collections', 'CLIENT TRACKING');
+  ports.cluster.members.requireAll('collections', 'CLIENT TRACKING');
   const before = session.caching;
   const mode = modeOf(wanted, before);
   const known = before?.prefixes ?? [];
@@ -162,7 +162,8 @@ export function trackingInfo({ session, ports }: Call): Reply {
     if (now.mode !== 'default') flags.push(now.mode);
     if (now.next !== undefined) flags.push(`caching-${now.next}`);
     if (now.noLoop) flags.push('noloop');
-    const isBroken = now.redirect !== 0 && ports.clients.byId(now.redirect) === undefined;
+    const isBroken =
+      now.redirect !== 0 && ports.connections.clients.byId(now.redirect) === undefined;
     if (isBroken) flags.push('broken_redirect');
   }
   return new MapReply([

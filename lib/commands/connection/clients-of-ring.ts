@@ -10,7 +10,8 @@ import type { Reply } from '../../redis/resp/reply.ts';
 import { decodeReply } from '../../redis/resp/reply-codec.ts';
 import type { Call, Handler } from '../command.ts';
 import { encodeBatch } from '../delegated.ts';
-import { isCluster, type Ports } from '../ports.ts';
+import type { Ports } from '../ports.ts';
+import { isCluster } from '../settings.ts';
 
 /** `whole`: makes one answer of those of all members, the first being that of this node. */
 export function atAllMembers(
@@ -20,9 +21,9 @@ export function atAllMembers(
   return (call, args) => {
     const { ports, batched } = call;
     const own = handler(call, args);
-    if (batched || !ports.severalMembers || isCluster(ports)) return own;
+    if (batched || !ports.cluster.severalMembers || isCluster(ports)) return own;
     const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const isCounted = ports.members.allCan('script-lines');
+    const isCounted = ports.cluster.members.allCan('script-lines');
     const body = encodeBatch({
       db: 0,
       r: undefined,
@@ -31,7 +32,7 @@ export function atAllMembers(
       commands,
       isCounted,
     });
-    const { members, selfId } = ports.ring();
+    const { members, selfId } = ports.cluster.ring();
     const others = members.filter(({ id, state }) => id !== selfId && state !== 'down');
     const answers = others.map(({ id }) => answerOf(ports, id, body));
     return Promise.all(answers).then((replies) => whole([own, ...replies.flat()]));
@@ -41,7 +42,7 @@ export function atAllMembers(
 /** The reply of one member; none if it is away or does not know the command. */
 async function answerOf(ports: Ports, peer: string, body: Buffer): Promise<readonly Reply[]> {
   try {
-    const reply: Later<Reply> = after(ports.delegate(peer, body), decodeReply);
+    const reply: Later<Reply> = after(ports.cluster.delegate(peer, body), decodeReply);
     const replies = await reply;
     return Array.isArray(replies) ? replies : [];
   } catch (error) {

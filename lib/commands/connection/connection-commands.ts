@@ -16,9 +16,10 @@ import { databaseIndex, integerWithin, isWord, Options } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
 import { noteWrongPassword } from '../denials.ts';
 import { notInCluster, wrongArgumentCount } from '../errors.ts';
-import { isCluster } from '../ports.ts';
 import { redisVersion } from '../redis-version.ts';
-import { takesOnlyMessages, unsubscribeFromAll } from '../subscribed.ts';
+import { takesOnlyMessages } from '../session.ts';
+import { isCluster } from '../settings.ts';
+import { unsubscribeFromAll } from '../subscribed.ts';
 import { defaultName } from '../users.ts';
 import { checkClientText } from './client-commands.ts';
 import { leaveTransaction } from './transactions.ts';
@@ -42,7 +43,7 @@ function authenticate(
   password: Buffer,
 ): void {
   const { session, ports } = call;
-  const user = ports.users.authenticate(name, password);
+  const user = ports.connections.users.authenticate(name, password);
   if (user === undefined) {
     noteWrongPassword(call, command, name);
     ports.system.log.warning('a client gave a wrong password', { client: session.address });
@@ -55,7 +56,7 @@ function authenticate(
 function auth(call: Call, args: readonly Buffer[]): Reply {
   const [, first, second] = args;
   if (first === undefined || args.length > 3) throw new RedisError(syntaxError);
-  if (second === undefined && call.ports.users.default.rights.nopass) {
+  if (second === undefined && call.ports.connections.users.default.rights.nopass) {
     throw new RedisError(noPasswordConfigured);
   }
   if (second === undefined) authenticate(call, args[0], defaultName, first);
@@ -106,7 +107,7 @@ function hello(call: Call, args: readonly Buffer[]): Reply {
 /** As in Redis, PING answers the error that other commands get. */
 function ping({ session, ports }: Call, args: readonly Buffer[]): Reply {
   if (args.length > 2) throw new RedisError(wrongArgumentCount('ping'));
-  const outage = ports.outage();
+  const outage = ports.health.outage();
   if (outage !== undefined) return new ErrorReply(outage);
   if (takesOnlyMessages(session)) return ['pong', args[1] ?? ''];
   return args[1] ?? pong;
@@ -118,7 +119,7 @@ function quit({ session }: Call): Reply {
 }
 
 function stopPushes({ session, ports, notifier, diagnostics }: Call): void {
-  const client = ports.clients.byId(session.id);
+  const client = ports.connections.clients.byId(session.id);
   if (client === undefined) return;
   diagnostics.stopMonitor(client);
   if (session.caching !== undefined) notifier.caches.end(client);
@@ -130,7 +131,7 @@ function reset(call: Call): Reply {
   leaveTransaction(session);
   unsubscribeFromAll(call);
   stopPushes(call);
-  ports.users.welcome(session);
+  ports.connections.users.welcome(session);
   session.protocol = 2;
   session.db = 0;
   session.name = '';

@@ -12,10 +12,10 @@ import {
   oversizedReply,
   type Reply,
 } from '../../redis/resp/reply.ts';
-import type { Call } from '../command.ts';
+import type { Call, QueuedCommand } from '../command.ts';
 import { KeysInFlight } from '../in-flight.ts';
 import { ReplyBudget } from '../reply-budget.ts';
-import type { QueuedCommand, Watched } from '../session.ts';
+import type { Watched } from '../session.ts';
 import { haveChanged } from '../versions.ts';
 
 /** Commands of one EXEC that are started in one go; then other clients have a turn. */
@@ -40,7 +40,7 @@ export function runBatch(
 async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later<Reply>[]> {
   const { ports } = call;
   const { timers } = ports.system;
-  const inFlight = ports.severalMembers ? new KeysInFlight() : undefined;
+  const inFlight = ports.cluster.severalMembers ? new KeysInFlight() : undefined;
   const replies: Later<Reply>[] = [];
   const budget = new ReplyBudget(call);
   let open: PromiseLike<Reply>[] = [];
@@ -52,7 +52,7 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
       await Promise.all(open);
       open = [];
     }
-    const way = { path: entry.pathOf(args), changes: ports.wayChanges() };
+    const way = { path: entry.pathOf(args), changes: ports.cluster.wayChanges() };
     const keys = entry.keysOf(args);
     const turn = overlaps ? inFlight?.turnOf(way, keys) : undefined;
     // Waited for here: what comes after the batch begins once all of it has.

@@ -3,6 +3,8 @@
  * as one batch (batches.ts). WATCH remembers the version that a read saw; EXEC reads again, inside,
  * and runs nothing if one differs.
  */
+
+import { assert } from '../../base/assert.ts';
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -10,13 +12,14 @@ import { flatOf } from '../../base/lists.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { keyText } from '../../replication/transactions/unit.ts';
-import type { Call, Command } from '../command.ts';
+import type { Call, Command, QueuedCommand } from '../command.ts';
+import { isExecutable } from '../command.ts';
 import { noteDenial } from '../denials.ts';
 import { abortedByErrors } from '../errors.ts';
 import { readEach } from '../fan-out.ts';
 import { refuseUnknownToMembers } from '../first-release.ts';
 import { denialsInExec, refusalInExec } from '../permissions.ts';
-import type { QueuedCommand, Session } from '../session.ts';
+import type { Session } from '../session.ts';
 import { beforeMessages } from '../subscribed.ts';
 import { versionNow } from '../versions.ts';
 import { execWhere } from './batches.ts';
@@ -78,8 +81,9 @@ function exec(call: Call): Later<Reply> {
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
   leaveTransaction(session);
   if (queueFailed) throw new RedisError(abortedByErrors);
+  assert(queue.every(isExecutable), 'queued commands must come from a command index');
   // A peer sends a command alone if nothing depends on it.
-  if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports, queue);
+  if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports.cluster, queue);
   const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {
     const used = flatOf(allowed, ({ entry, args }) => entry.keysOf(args));
     const batch = { db, watched, queue: allowed, used };

@@ -21,13 +21,15 @@ import { ownAll } from '../arguments.ts';
 import { resetCachingAfter } from '../client-caches.ts';
 import { Coverage } from '../cluster/coverage.ts';
 import type { Call, Command } from '../command.ts';
-import { type CommandEntry, CommandIndex } from '../command-index.ts';
+import { type CommandEntry, CommandIndex } from '../command.ts';
+import type { CommandMetadata } from '../command-metadata.ts';
+import { largeRequestArguments, type Overlap } from '../command-metadata.ts';
 import { leaveTransaction } from '../connection/transactions.ts';
 import { runDelegated, sessionOfPeer } from '../delegated.ts';
 import { noteDenial } from '../denials.ts';
 import { Diagnostics } from '../diagnostics.ts';
-import { type Dispatch, largeRequestArguments, type Overlap } from '../dispatch.ts';
-import { editBytesMax } from '../edit-lines.ts';
+import type { Dispatch } from '../dispatch.ts';
+import { EditLines, editBytesMax } from '../edit-lines.ts';
 import {
   errorReply,
   noAuth,
@@ -46,9 +48,8 @@ import type { Ports } from '../ports.ts';
 import { renamesIn } from '../renames.ts';
 import { ScriptCache } from '../script-cache.ts';
 import { type Measures, measure } from '../server/measures.ts';
-import { type QueuedCommand, Session } from '../session.ts';
+import { type QueuedRequest, Session, takesOnlyMessages } from '../session.ts';
 import { Statistics } from '../statistics.ts';
-import { takesOnlyMessages } from '../subscribed.ts';
 import { commandTable } from './table.ts';
 
 /** What a client may say in RESP2 while it is subscribed. */
@@ -77,6 +78,7 @@ export class Dispatcher implements Dispatch {
   readonly #commands: CommandIndex;
   readonly #ownNames: CommandIndex;
   readonly #pause: Pause;
+  readonly #editLines: EditLines;
   readonly #coverage: Coverage;
   readonly scripts = new ScriptCache();
   readonly functions: FunctionCache;
@@ -87,15 +89,24 @@ export class Dispatcher implements Dispatch {
   constructor(coordinator: Coordinator, ports: Ports, rows: readonly Command[] = commandTable) {
     this.#coordinator = coordinator;
     this.#ports = ports;
+    const { system, settings, cluster, keyspace } = ports;
+    const { clients, pubsub } = ports.connections;
     const renames = renamesIn(ports.settings.text('rename-command'));
     this.#commands = new CommandIndex(rows, this.statistics, renames);
     this.#ownNames = renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new Pause(ports.system.timers);
-    this.#coverage = new Coverage(ports);
-    this.functions = new FunctionCache(ports.libraryNames);
-    this.notifier = new Notifier(ports);
+    this.#coverage = new Coverage({ settings, slotMap: () => cluster.slotMap() });
+    this.#editLines = new EditLines((db, key) => keyspace.storedBytes(db, key));
+    this.functions = new FunctionCache(ports.disk.libraryNames);
+    this.notifier = new Notifier({
+      system,
+      settings,
+      clients,
+      pubsub,
+      wayChanges: () => cluster.wayChanges(),
+    });
     this.statistics.onUncertain = () => this.notifier.mayMiss('uncertainWrite');
-    this.diagnostics = new Diagnostics(ports);
+    this.diagnostics = new Diagnostics({ system, settings, longWaits: ports.metrics.longWaits });
   }
 
   prefetch(requests: readonly (readonly Buffer[])[]): void {
@@ -104,11 +115,11 @@ export class Dispatcher implements Dispatch {
     for (const [, key] of requests) {
       if (key !== undefined && key.length <= prefetchedKeyBytesMax) keys.push(key);
     }
-    this.#ports.prefetch(keys);
+    this.#ports.keyspace.prefetch(keys);
   }
 
   goesOn(): void {
-    this.#ports.goesOn();
+    this.#ports.health.goesOn();
   }
 
   find(args: readonly Buffer[]): CommandEntry | undefined {
@@ -122,7 +133,8 @@ export class Dispatcher implements Dispatch {
     if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
     if (this.#joinsLine(session, args, entry)) return 'in line';
     // Over a ring a unit of work waits for others before it decides.
-    const decidesHere = entry.row.overlaps === 'when decided' && !this.#ports.severalMembers;
+    const decidesHere =
+      entry.row.overlaps === 'when decided' && !this.#ports.cluster.severalMembers;
     return decidesHere ? 'when decided' : entry.overlaps(args);
   }
 
@@ -139,13 +151,13 @@ export class Dispatcher implements Dispatch {
   }
 
   execute(session: Session, args: readonly Buffer[], entry = this.find(args)): Later<Reply> {
-    return this.#ports.severalMembers && entry?.overlaps(args) === true
+    return this.#ports.cluster.severalMembers && entry?.overlaps(args) === true
       ? this.#inOrder(session, entry, args)
       : this.#answer(session, entry, args);
   }
 
   /**
-   * Runs a batch that a peer has sent here (`Ports.delegate`), and answers its encoded reply.
+   * Runs a batch that a peer has sent here (`ClusterPort.delegate`), and answers its encoded reply.
    * Throws a RedisError if it cannot be read.
    */
   runDelegated(body: Buffer): Later<Buffer> {
@@ -175,7 +187,7 @@ export class Dispatcher implements Dispatch {
 
   /** Over a ring: when it can no longer overtake an earlier command on one of its keys. */
   #inOrder(session: Session, entry: CommandEntry, args: readonly Buffer[]): Later<Reply> {
-    const way = { path: entry.pathOf(args), changes: this.#ports.wayChanges() };
+    const way = { path: entry.pathOf(args), changes: this.#ports.cluster.wayChanges() };
     const keys = entry.keysOf(args);
     session.inFlight ??= new KeysInFlight();
     const { inFlight } = session;
@@ -266,10 +278,10 @@ export class Dispatcher implements Dispatch {
     }
     const uncovered = this.#coverage.refusalOf(session, entry, args);
     if (uncovered !== undefined) return uncovered;
-    if (sinceMs !== undefined && entry.mayWrite && this.#ports.stoodStillSince(sinceMs)) {
+    if (sinceMs !== undefined && entry.mayWrite && this.#ports.health.stoodStillSince(sinceMs)) {
       return errorReply(new NotCoordinator()).text;
     }
-    const refusal = this.#ports.refusal();
+    const refusal = this.#ports.health.refusal();
     if (refusal === undefined) return this.#diskRefusal(session, entry, args);
     const runsOthers = entry.isScript || (entry.fullName === 'exec' && session.queue !== undefined);
     if (entry.row.flags.includes('stale') && !runsOthers) return undefined;
@@ -279,8 +291,12 @@ export class Dispatcher implements Dispatch {
   }
 
   /** EXEC checks its commands again, because the disk may have filled since they were queued. */
-  #diskRefusal(session: Session, entry: CommandEntry, args: readonly Buffer[]): string | undefined {
-    if (entry.writes) return this.#ports.diskRefusal(entry, args, session.db);
+  #diskRefusal(
+    session: Session,
+    entry: CommandMetadata,
+    args: readonly Buffer[],
+  ): string | undefined {
+    if (entry.writes) return this.#ports.health.diskRefusal(entry, args, session.db);
     if (session.queue === undefined || session.queueFailed || entry.fullName !== 'exec')
       return undefined;
     for (const command of session.queue) {
@@ -299,15 +315,15 @@ export class Dispatcher implements Dispatch {
     return reply;
   }
 
-  #enqueue(session: Session, queue: QueuedCommand[], command: QueuedCommand): Reply {
+  #enqueue(session: Session, queue: QueuedRequest[], command: QueuedRequest): Reply {
     queue.push(command);
     for (const argument of command.args) {
       session.queuedBytes += argument.length + queuedOverheadBytes;
     }
     const bytesMax = this.#ports.settings.number('client-query-buffer-limit');
     if (session.queuedBytes <= bytesMax) return queued;
-    this.#ports.traffic.queryLimitDisconnections += 1;
-    this.#ports.clients.byId(session.id)?.kill('now');
+    this.#ports.connections.traffic.queryLimitDisconnections += 1;
+    this.#ports.connections.clients.byId(session.id)?.kill('now');
     return noReply;
   }
 
@@ -327,6 +343,7 @@ export class Dispatcher implements Dispatch {
       commands: this.#commands,
       ownNames: this.#ownNames,
       pause: this.#pause,
+      editLines: this.#editLines,
       scripts: this.scripts,
       functions: this.functions,
       notifier: this.notifier,

@@ -4,9 +4,10 @@
  */
 import type { Later } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { CommandEntry } from '../command-index.ts';
-import type { Dispatch, Overlap } from '../dispatch.ts';
-import type { Clients } from '../ports.ts';
+import type { Clients } from '../clients.ts';
+import type { CommandEntry } from '../command.ts';
+import type { Overlap } from '../command-metadata.ts';
+import type { Dispatch } from '../dispatch.ts';
 import type { Session } from '../session.ts';
 
 const loading = 'LOADING Redis is loading the dataset in memory';

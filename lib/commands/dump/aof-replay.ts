@@ -11,9 +11,9 @@ import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
 import type { DumpPart } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import type { AofSupport } from '../aof-support.ts';
 import { argument, clampedInteger } from '../arguments.ts';
-import type { Call } from '../command.ts';
-import type { CommandEntry } from '../command-index.ts';
+import type { Call, CommandEntry } from '../command.ts';
 import type { Dispatch } from '../dispatch.ts';
 import { errorPrefixes } from '../error-prefixes.ts';
 import { Session } from '../session.ts';
@@ -45,17 +45,18 @@ const arrayCommand = /^ar(del|delrange|insert|mset|ring|seek|set)$/;
 /** Replays `source` and calls `use` with the result, which it may read several times. */
 export function replayAof<T>(
   { ports, ownNames }: Call,
+  aof: AofSupport | undefined,
   source: Source,
   use: (parts: () => AsyncIterable<SourcePart>) => Promise<T>,
 ): Promise<T> {
-  if (ports.aof === undefined) throw new LoadError('this node cannot replay append-only files');
+  if (aof === undefined) throw new LoadError('this node cannot replay append-only files');
   const keyspace = new ReplayKeyspace(ports);
   const table = new ReplayTable(ownNames.entries.map(({ row }) => row));
   keyspace.install(table);
   addNewerCommands(table);
   addHashCommands(table, keyspace.marker);
   addStreamCommands(table);
-  return ports.aof.withScratchNode(table.rows, async (node) => {
+  return aof.withScratchNode(table.rows, async (node) => {
     const replay = new Replay(node.dispatch, keyspace);
     for await (const part of readSource(ports, source)) await replay.apply(part);
     await replay.save();

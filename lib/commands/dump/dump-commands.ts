@@ -22,9 +22,9 @@ import {
   Options,
 } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { anyElementsOf, replaceByFill, replaceElements } from '../elements.ts';
 import { type Fill, fillAhead, mayFill } from '../filling.ts';
-import { firstArgument } from '../key-positions.ts';
 import { type KeyEvent, keyEvents } from '../notifier.ts';
 import { asUnit, unitOf } from '../together.ts';
 import { contentsOf, elementsFor } from './contents.ts';
@@ -39,7 +39,7 @@ function orForStrings(handler: Handler): Handler {
 }
 
 function requireUnit(call: Call, key: Buffer, what: string): void {
-  call.ports.members.requireAll('collections', `${what} of other types than strings`);
+  call.ports.cluster.members.requireAll('collections', `${what} of other types than strings`);
   if (call.unit !== undefined) return;
   refuseApart(call, [{ db: call.session.db, key }], noOwnerOfAll('command'));
 }
@@ -51,7 +51,7 @@ const dump: Handler = (call, args) => {
     if (elementsIn(shown) !== undefined) requireUnit(call, key, 'DUMP');
     const elements = call.unit && anyElementsOf(call, key);
     if (elements === undefined) return dumped({ type: 'string', bytes: shown.bytes });
-    return dumped(contentsOf(call, elements), call.ports.goesOn);
+    return dumped(contentsOf(call, elements), call.ports.health.goesOn);
   });
 };
 
@@ -113,7 +113,7 @@ function expiryOf(call: Call, text: Buffer, isAbsolute: boolean): number {
 function valueIn({ ports }: Call, payload: Buffer): RdbValue {
   if (!isDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
-    return restored(payload, ports.goesOn);
+    return restored(payload, ports.health.goesOn);
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(

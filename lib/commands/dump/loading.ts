@@ -2,8 +2,9 @@
 import { RedisError } from '../../base/errors.ts';
 import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import type { AofSupport } from '../aof-support.ts';
 import { Options } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
+import type { Call, Command, Handler } from '../command.ts';
 import type { Ports } from '../ports.ts';
 import { quoted } from '../shown-requests.ts';
 import { beside, unseen } from '../unseen.ts';
@@ -41,18 +42,18 @@ function readOptions(args: readonly Buffer[]): LoadOptions {
 }
 
 /** Answers how many keys it has stored. */
-async function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
+async function load(call: Call, args: readonly Buffer[], aof?: AofSupport): Promise<Reply> {
   const options = readOptions(args);
   const { ports } = call;
-  ports.members.requireAll('collections', 'DYN.LOAD');
+  ports.cluster.members.requireAll('collections', 'DYN.LOAD');
   try {
-    const source = await selectSource(ports, options.choice);
+    const source = await selectSource({ ...ports, aof }, options.choice);
     ports.system.log.notice('DYN.LOAD started', { files: source.paths });
     const loader = new Loader(call, options.replaces);
     if ((await check(ports, readSource(ports, source), options)) === 'valid') {
       return await loader.load(readSource(ports, source));
     }
-    return await replayAof(call, source, async (parts) => {
+    return await replayAof(call, aof, source, async (parts) => {
       await check(ports, parts(), options);
       return loader.load(parts());
     });
@@ -187,7 +188,9 @@ class Loader {
   async #run(db: number, name: string, request: Request): Promise<Reply | undefined> {
     const words = request.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
     const entry = this.#call.commands.named(name);
-    const refusal = entry?.writes ? this.#call.ports.diskRefusal(entry, words, db) : undefined;
+    const refusal = entry?.writes
+      ? this.#call.ports.health.diskRefusal(entry, words, db)
+      : undefined;
     if (refusal !== undefined) return new ErrorReply(refusal);
     return await entry?.run(beside(this.#call, db), words);
   }
@@ -213,3 +216,15 @@ export const loadCommand: Command = {
   syntax: '[RDB | AOF | FILE path] [REPLACE] [SKIPUNSUPPORTED]',
   handler: load,
 };
+
+/**
+ * Returns the command table with a DYN.LOAD that replays append-only files through `aof`, which is
+ * undefined on nodes that cannot start a scratch node.
+ */
+export function withAofSupport(
+  rows: readonly Command[],
+  aof: AofSupport | undefined,
+): readonly Command[] {
+  const handler: Handler = (call, args) => load(call, args, aof);
+  return rows.map((row) => (row.name === loadCommand.name ? { ...row, handler } : row));
+}

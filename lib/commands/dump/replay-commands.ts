@@ -14,7 +14,7 @@ import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts
 import { lookUp, update } from '../access.ts';
 import { argument, clampedInteger, integer64, integerWithin } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
-import { countedKeys } from '../command-index.ts';
+import { countedKeys } from '../command-metadata.ts';
 import { anyElementsOf, replaceElements, together } from '../elements.ts';
 import { readEach } from '../fan-out.ts';
 import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';

@@ -1,7 +1,7 @@
 /** Builds the command table of the scratch node from this server's own. */
 import { assert } from '../../base/assert.ts';
 import type { Command, Handler } from '../command.ts';
-import { firstArgument } from '../key-positions.ts';
+import { firstArgument } from '../command-metadata.ts';
 
 export type Args = readonly Buffer[];
 

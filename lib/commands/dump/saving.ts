@@ -10,8 +10,7 @@ import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 import { Options } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import type { CommandEntry } from '../command-index.ts';
+import type { Call, Command, CommandEntry, Handler } from '../command.ts';
 import { seconds } from '../saves.ts';
 import { beside, unseen } from '../unseen.ts';
 
@@ -24,7 +23,7 @@ const chunkBytes = 256 * 1024;
 const isMissing = -2;
 
 const save: Handler = (call) => {
-  call.ports.saves.requireIdle();
+  call.ports.disk.saves.requireIdle();
   return after(write(call), () => ok);
 };
 
@@ -32,8 +31,8 @@ const bgsave: Handler = (call, args) => {
   const options = new Options(args, 1);
   if (!options.done && !options.take('schedule')) options.refuse();
   if (!options.done) options.refuse();
-  call.ports.members.requireAll('collections', 'SAVE');
-  call.ports.saves.requireIdle();
+  call.ports.cluster.members.requireAll('collections', 'SAVE');
+  call.ports.disk.saves.requireIdle();
   if (call.unit !== undefined) {
     // The dump must include the writes of the enclosing transaction.
     call.unit.onCommit(() => void saveAndLog(call));
@@ -60,12 +59,12 @@ export async function saveAndLog(call: Call): Promise<boolean> {
 /** Throws at once if this node refuses reads, or members cannot run DUMP in a transaction. */
 function write(call: Call): Promise<void> {
   const { ports } = call;
-  ports.members.requireAll('collections', 'SAVE');
-  const refusal = ports.refusal();
+  ports.cluster.members.requireAll('collections', 'SAVE');
+  const refusal = ports.health.refusal();
   if (refusal?.of === 'everything') throw new RedisError(refusal.text);
-  return ports.saves.run(ports.settings.text('dbfilename'), {
+  return ports.disk.saves.run(ports.settings.text('dbfilename'), {
     chunks: (id) => chunksOf(dumpOf(unseen(call), id)),
-    isIncomplete: () => !ports.severalMembers && ports.damagedRecords() > 0,
+    isIncomplete: () => !ports.cluster.severalMembers && ports.metrics.damagedRecords() > 0,
   });
 }
 
@@ -85,7 +84,8 @@ async function* chunksOf(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
 }
 
 async function* dumpOf(call: Call, id: string): AsyncGenerator<Buffer> {
-  const { settings, system, version } = call.ports;
+  const { settings, system } = call.ports;
+  const { version } = call.ports.server;
   const writer = new DumpFileWriter();
   yield writer.head(`${version}+${id}`, system.clock.wallMs());
   const libraries = await commandOf(call, 'function|dump').run(call, []);
@@ -122,7 +122,7 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
 function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly Buffer[][] {
   const groups = new Map<string, Buffer[]>();
   for (const key of keys) {
-    const node = ports.units.nodeFor(db, [key]);
+    const node = ports.keyspace.units.nodeFor(db, [key]);
     const name = typeof node === 'string' ? node : node.peer;
     const group = groups.get(name);
     if (group === undefined) groups.set(name, [key]);
@@ -190,6 +190,6 @@ export const savingCommands: readonly Command[] = [
     flags: ['loading', 'stale', 'fast'],
     summary: 'Return when all data was last written to a file',
     syntax: '',
-    handler: ({ ports }) => seconds(ports.saves.lastAtMs),
+    handler: ({ ports }) => seconds(ports.disk.saves.lastAtMs),
   },
 ];

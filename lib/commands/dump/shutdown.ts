@@ -28,10 +28,10 @@ function shutdown(call: Call, args: readonly Buffer[]): Later<Reply> {
 
 async function saveAndStop(call: Call, force: boolean): Promise<Reply> {
   const { session, ports, pause } = call;
-  const { pendingShutdowns } = ports.saves;
+  const { pendingShutdowns } = ports.disk.saves;
   pendingShutdowns.add(session.id);
   // A single node's final dump must hold every acknowledged write. A ring keeps taking writes.
-  if (!ports.severalMembers) pause.beginShutdown();
+  if (!ports.cluster.severalMembers) pause.beginShutdown();
   const isSaved = await saveAndLog(call);
   const isAborted = !pendingShutdowns.delete(session.id);
   if (!isAborted && (isSaved || force)) return stop(call);
@@ -40,7 +40,7 @@ async function saveAndStop(call: Call, force: boolean): Promise<Reply> {
 }
 
 function abort({ ports, pause }: Call): Reply {
-  const { pendingShutdowns } = ports.saves;
+  const { pendingShutdowns } = ports.disk.saves;
   if (pendingShutdowns.size === 0) throw new RedisError('ERR No shutdown in progress.');
   pendingShutdowns.clear();
   pause.cancelShutdown();
@@ -50,7 +50,7 @@ function abort({ ports, pause }: Call): Reply {
 
 function stop({ session, ports }: Call): Reply {
   session.closing = true;
-  ports.shutdown();
+  ports.server.shutdown();
   return noReply;
 }
 

@@ -24,14 +24,14 @@ export type SourcePart = DumpPart | SourceCommand;
 const pieceBytes = 256 * 1024;
 
 export async function* readSource(
-  { files, settings }: Ports,
+  { disk, settings }: Pick<Ports, 'disk' | 'settings'>,
   { format, paths }: Source,
 ): AsyncGenerator<SourcePart> {
   for (const path of paths) {
     const mayBeTruncated = path === paths.at(-1) && settings.number('aof-load-truncated') === 1;
     const parser = new FileParser(path, format);
     try {
-      for await (const piece of files.pieces(path, pieceBytes)) yield* parser.take(piece);
+      for await (const piece of disk.files.pieces(path, pieceBytes)) yield* parser.take(piece);
       yield* parser.finish(mayBeTruncated);
     } catch (error) {
       throw fileError(path, error);

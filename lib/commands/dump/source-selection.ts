@@ -8,12 +8,17 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { createdAtMs, isOwnFile } from '../../redis/rdb/dump-file.ts';
 import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
+import type { AofSupport } from '../aof-support.ts';
 import { scratchDirectory } from '../aof-support.ts';
 import type { Ports } from '../ports.ts';
 import { parseManifest } from './aof-manifest.ts';
 import { fileError, LoadError, readSource, type Source } from './source-reader.ts';
 
 export type SourceChoice = Source['format'] | 'newest' | { readonly path: string };
+
+interface SourcePorts extends Pick<Ports, 'disk' | 'settings'> {
+  readonly aof: AofSupport | undefined;
+}
 
 const manifestBytesMax = 1024 * 1024;
 /** Covers the auxiliary fields at the start of a dump. */
@@ -24,7 +29,7 @@ const forkMarginMs = 1000;
 const firstReleaseMs = Date.UTC(2009, 0);
 const multiPartName = /\.\d+\.(base\.(rdb|aof)|incr\.aof)$/;
 
-export async function selectSource(ports: Ports, choice: SourceChoice): Promise<Source> {
+export async function selectSource(ports: SourcePorts, choice: SourceChoice): Promise<Source> {
   if (typeof choice === 'object') return sourceAt(ports, choice.path);
   const dump = ports.settings.text('dbfilename');
   if (choice === 'rdb') return sourceAt(ports, dump);
@@ -49,7 +54,7 @@ export async function selectSource(ports: Ports, choice: SourceChoice): Promise<
 }
 
 /** A SAVE before the import renames the Redis dump and leaves an empty one in its place. */
-async function onlyDump(ports: Ports, dump: string): Promise<Source> {
+async function onlyDump(ports: SourcePorts, dump: string): Promise<Source> {
   const source = await sourceAt(ports, dump);
   const kept = (await list(ports, '')).find(({ name }) => name.startsWith(`${dump}.kept-`));
   if (kept === undefined || !isOwnFile(await readHead(ports, dump, headBytes))) return source;
@@ -60,13 +65,13 @@ async function onlyDump(ports: Ports, dump: string): Promise<Source> {
   );
 }
 
-async function isEmpty(ports: Ports, source: Source): Promise<boolean> {
+async function isEmpty(ports: SourcePorts, source: Source): Promise<boolean> {
   for await (const part of readSource(ports, source)) if (!('ignored' in part)) return false;
   return true;
 }
 
 /** True if the last write to the AOF certainly preceded `atMs`. */
-async function endsBefore(ports: Ports, { paths }: Source, atMs = 0): Promise<boolean> {
+async function endsBefore(ports: SourcePorts, { paths }: Source, atMs = 0): Promise<boolean> {
   let modifiedAtMs = 0;
   for (const path of paths) {
     modifiedAtMs = Math.max(modifiedAtMs, (await entryAt(ports, path))?.modifiedAtMs ?? atMs);
@@ -77,7 +82,7 @@ async function endsBefore(ports: Ports, { paths }: Source, atMs = 0): Promise<bo
   return begunAtMs <= latestMs && latestMs < atMs;
 }
 
-async function configuredAof(ports: Ports): Promise<string | undefined> {
+async function configuredAof(ports: SourcePorts): Promise<string | undefined> {
   const name = ports.settings.text('appendfilename');
   const manifest = `${name}.manifest`;
   for (const path of [joined(ports.settings.text('appenddirname'), manifest), manifest, name]) {
@@ -87,7 +92,7 @@ async function configuredAof(ports: Ports): Promise<string | undefined> {
 }
 
 /** Looks for an AOF under any name: in a directory, or as a manifest one level below it. */
-async function discoverAof(ports: Ports, directory: string): Promise<string | undefined> {
+async function discoverAof(ports: SourcePorts, directory: string): Promise<string | undefined> {
   const paths: string[] = [];
   for (const { name, isDirectory } of await list(ports, directory)) {
     const path = joined(directory, name);
@@ -117,7 +122,7 @@ async function discoverAof(ports: Ports, directory: string): Promise<string | un
 }
 
 /** `path` names a dump, an AOF, a manifest, or the directory of a manifest. */
-async function sourceAt(ports: Ports, path: string): Promise<Source> {
+async function sourceAt(ports: SourcePorts, path: string): Promise<Source> {
   if (!isInsideDir(path))
     throw new RedisError('ERR the path must be relative to dir and inside it');
   const entry = await entryAt(ports, path);
@@ -131,7 +136,7 @@ async function sourceAt(ports: Ports, path: string): Promise<Source> {
   return { format: path.endsWith('.aof') ? 'aof' : 'rdb', paths: [path] };
 }
 
-async function listedFiles(ports: Ports, manifest: string): Promise<readonly string[]> {
+async function listedFiles(ports: SourcePorts, manifest: string): Promise<readonly string[]> {
   const bytes = await readHead(ports, manifest, manifestBytesMax + 1);
   const directory = joined(...segmentsOf(manifest).slice(0, -1));
   const present = new Set((await list(ports, directory)).map(({ name }) => name));
@@ -148,25 +153,28 @@ async function listedFiles(ports: Ports, manifest: string): Promise<readonly str
   }
 }
 
-async function entryAt(ports: Ports, path: string): Promise<DirectoryEntry | undefined> {
+async function entryAt(ports: SourcePorts, path: string): Promise<DirectoryEntry | undefined> {
   const segments = segmentsOf(path);
   const entries = await list(ports, joined(...segments.slice(0, -1)));
   return entries.find(({ name }) => name === segments.at(-1));
 }
 
-async function list({ aof, files }: Ports, directory: string): Promise<readonly DirectoryEntry[]> {
+async function list(
+  { aof, disk }: SourcePorts,
+  directory: string,
+): Promise<readonly DirectoryEntry[]> {
   try {
     if (aof !== undefined) return await aof.list(directory);
-    const names = directory === '' ? await files.names() : [];
+    const names = directory === '' ? await disk.files.names() : [];
     return names.map((name) => ({ name, isDirectory: false, modifiedAtMs: 0 }));
   } catch (error) {
     throw fileError(directory, error);
   }
 }
 
-async function readHead({ files }: Ports, path: string, bytes: number): Promise<Buffer> {
+async function readHead({ disk }: SourcePorts, path: string, bytes: number): Promise<Buffer> {
   try {
-    for await (const piece of files.pieces(path, bytes)) return piece;
+    for await (const piece of disk.files.pieces(path, bytes)) return piece;
     return emptyBytes;
   } catch (error) {
     throw fileError(path, error);

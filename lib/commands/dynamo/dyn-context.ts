@@ -15,8 +15,8 @@ import {
 import { ok } from '../../redis/resp/reply.ts';
 import { argument, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { secondArgument } from '../command-metadata.ts';
 import { helpSubcommand } from '../help.ts';
-import { secondArgument } from '../key-positions.ts';
 import { SeenContexts } from '../seen-contexts.ts';
 
 const otherKeys = 'BADCONTEXT the contexts are of different keys';
@@ -26,14 +26,14 @@ const get: Handler = (call, args) => {
   const { db, r } = session;
   const key = own(argument(args, 2));
   return after(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
-    ports.contexts.seal(db, key, record?.vv ?? nothingSeen),
+    ports.keyspace.contexts.seal(db, key, record?.vv ?? nothingSeen),
   );
 };
 
 /** Opened, those that have seen nothing left out; all of one key. */
 function openAll(call: Call, texts: readonly Buffer[]): readonly OpenedContext[] {
   const opened = texts
-    .map((text) => call.ports.contexts.open(text))
+    .map((text) => call.ports.keyspace.contexts.open(text))
     .filter((context) => context !== undefined);
   const [first] = opened;
   if (opened.every(({ place }) => first?.place.equals(place))) return opened;
@@ -45,18 +45,18 @@ const merge: Handler = (call, args) => {
   const [first] = opened;
   if (first === undefined) return '';
   const merged = opened.reduce((vv, context) => join(vv, context.vv), nothingSeen);
-  return call.ports.contexts.sealPlace(first.place, merged);
+  return call.ports.keyspace.contexts.sealPlace(first.place, merged);
 };
 
 const compare: Handler = (call, args) => {
   const texts = args.slice(2);
   openAll(call, texts);
-  const [a, b] = texts.map((text) => call.ports.contexts.open(text)?.vv ?? nothingSeen);
+  const [a, b] = texts.map((text) => call.ports.keyspace.contexts.open(text)?.vv ?? nothingSeen);
   return compareVersions(a ?? nothingSeen, b ?? nothingSeen);
 };
 
 const describe: Handler = (call, args) => {
-  const opened = call.ports.contexts.open(argument(args, 2));
+  const opened = call.ports.keyspace.contexts.open(argument(args, 2));
   return describeVersions(opened?.vv ?? nothingSeen);
 };
 

@@ -55,7 +55,7 @@ function kindOf(shown: Visible | undefined): ElementKind {
 function onceAllCan<T>(run: (call: Call, args: readonly Buffer[]) => T): typeof run {
   return (call, args) => {
     const command = argument(args, 0).toString().toUpperCase();
-    call.ports.members.requireAll('fields', `${command} with FIELD`);
+    call.ports.cluster.members.requireAll('fields', `${command} with FIELD`);
     return run(call, args);
   };
 }

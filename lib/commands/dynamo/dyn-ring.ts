@@ -5,11 +5,11 @@ import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { argument, isWord } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { secondArgument } from '../command-metadata.ts';
 import { helpSubcommand } from '../help.ts';
-import { secondArgument } from '../key-positions.ts';
 
 const status: Handler = ({ ports }) => {
-  const { version, transition, members } = ports.ring();
+  const { version, transition, members } = ports.cluster.ring();
   return new MapReply([
     ['version', version],
     ['transition', transition],
@@ -39,7 +39,7 @@ const owners: Handler = ({ coordinator, session }, args) =>
   coordinator.owners(session.db, argument(args, 2));
 
 const nodeOf = ({ ports }: Call, args: readonly Buffer[], at: number): string =>
-  args.length > at ? argument(args, at).toString() : ports.ring().selfId;
+  args.length > at ? argument(args, at).toString() : ports.cluster.ring().selfId;
 
 const agreed = (changed: Later<void>): Later<Reply> => after(changed, () => ok);
 
@@ -48,27 +48,27 @@ const join: Handler = ({ ports }, args) => {
   if (!Number.isInteger(port) || port < 1 || port > portMax) {
     throw new RedisError('ERR invalid peer port');
   }
-  return agreed(ports.changes.join(argument(args, 2).toString(), port));
+  return agreed(ports.cluster.changes.join(argument(args, 2).toString(), port));
 };
 
 const leave: Handler = (call, args) => {
   if (args.length > 3) throw new RedisError(syntaxError);
-  return agreed(call.ports.changes.leave(nodeOf(call, args, 2)));
+  return agreed(call.ports.cluster.changes.leave(nodeOf(call, args, 2)));
 };
 
 const weight: Handler = (call, args) =>
-  agreed(call.ports.changes.weight(nodeOf(call, args, 2), weightOf(argument(args, 3))));
+  agreed(call.ports.cluster.changes.weight(nodeOf(call, args, 2), weightOf(argument(args, 3))));
 
 const remove: Handler = (call, args) => {
   if (args.length > 4) throw new RedisError(syntaxError);
   const force = args.length === 4;
   if (force && !isWord(argument(args, 3), 'force')) throw new RedisError(syntaxError);
-  return agreed(call.ports.changes.remove(nodeOf(call, args, 2), force));
+  return agreed(call.ports.cluster.changes.remove(nodeOf(call, args, 2), force));
 };
 
 const plan: Handler = ({ ports }, args) => {
-  const { moves, lowerBound, transfers } = ports.changes.plan(plannedChange(args));
-  const names = new Map(ports.ring().members.map(({ id, name }) => [id, name]));
+  const { moves, lowerBound, transfers } = ports.cluster.changes.plan(plannedChange(args));
+  const names = new Map(ports.cluster.ring().members.map(({ id, name }) => [id, name]));
   const nameOf = (id: string): string => names.get(id) ?? argument(args, 3).toString();
   return new MapReply([
     ['moves', moves],

@@ -24,8 +24,8 @@ import {
   Options,
 } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import type { AccessPath } from '../in-flight.ts';
-import { firstArgument } from '../key-positions.ts';
+import type { AccessPath } from '../command-metadata.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { put } from '../tracked.ts';
 import { version } from '../versions.ts';
 import { contextCommand } from './dyn-context.ts';
@@ -72,7 +72,7 @@ function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => st
 function sealerOf(call: Call, key: Buffer): (vv: VersionVector) => string {
   const { db } = call.session;
   const kept = own(key);
-  return (vv) => call.ports.contexts.seal(db, kept, vv);
+  return (vv) => call.ports.keyspace.contexts.seal(db, kept, vv);
 }
 
 const dynPut: Handler = (call, args) => {
@@ -111,7 +111,7 @@ function putWithContext(
 ): Later<Reply> {
   const { db } = call.session;
   const key = argument(args, 1);
-  const context = call.ports.contexts.openFor(db, key, argument(args, 2));
+  const context = call.ports.keyspace.contexts.openFor(db, key, argument(args, 2));
   return after(put(call, { db, key }, { ...request, context }), sealerOf(call, key));
 }
 

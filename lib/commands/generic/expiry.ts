@@ -13,7 +13,7 @@ import {
   Options,
 } from '../arguments.ts';
 import { type Command, type Handler, wallMsOf } from '../command.ts';
-import { firstArgument } from '../key-positions.ts';
+import { firstArgument } from '../command-metadata.ts';
 
 /** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT. */
 function expireBy(form: ExpiryForm, command: string): Handler {

@@ -13,9 +13,9 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import { glance, isCollection } from '../access.ts';
 import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
+import { secondArgument } from '../command-metadata.ts';
 import { anyElementsOf, together } from '../elements.ts';
 import { helpSubcommand } from '../help.ts';
-import { secondArgument } from '../key-positions.ts';
 import { encodingOf } from './encodings.ts';
 
 /** Up to this length Redis calls the encoding `embstr`. */

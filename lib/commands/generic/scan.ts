@@ -70,12 +70,12 @@ function nextSize(unit: Unit, count: number): number {
  * and a client may ask any node for its next page.
  */
 function cursorOf({ ports }: Call, position: bigint): bigint {
-  return ports.members.allCan('cursors') ? position / step : position;
+  return ports.cluster.members.allCan('cursors') ? position / step : position;
 }
 
 /** A higher cursor than there are steps is a position that an older version has given. */
 function positionOf({ ports }: Call, cursor: bigint): bigint {
-  const isStep = cursor < positionEnd / step && ports.members.allCan('cursors');
+  const isStep = cursor < positionEnd / step && ports.cluster.members.allCan('cursors');
   return isStep ? cursor * step : cursor;
 }
 
@@ -113,7 +113,7 @@ function ofType(call: Call, keys: readonly Buffer[], type: string): Later<readon
   const { db } = session;
   const types = readEach(call, keys, (key) => {
     const isOutside = unit !== undefined && !unit.hasOpened(db, key);
-    const shown = (isOutside ? ports.coordinator : coordinator).read(db, key, borrowing);
+    const shown = (isOutside ? ports.keyspace.coordinator : coordinator).read(db, key, borrowing);
     return after(shown, typeNameOf);
   });
   return after(types, (found) => keys.filter((_, at) => found[at] === type));

@@ -5,7 +5,9 @@ import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, leadingFlags } from '../arguments.ts';
-import type { Command, Handler, KeyWord } from '../command.ts';
+import type { Command, Handler } from '../command.ts';
+import type { KeyWord } from '../command-metadata.ts';
+import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   changed,
   elementsToChange,
@@ -15,10 +17,9 @@ import {
   onFirstKey,
   reads,
 } from '../elements.ts';
-import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { type Position, positionOfScore, scoreOfPosition, standardText } from './cells.ts';
-import { readPosition, readUnit } from './measures.ts';
+import { readPosition, readUnit } from './request.ts';
 import { distanceReply, georadius, geosearch, geosearchstore, positionReply } from './search.ts';
 import { distance } from './shapes.ts';
 

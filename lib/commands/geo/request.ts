@@ -3,12 +3,12 @@
  * command knows is a table, and each word says what it changes in the request.
  */
 import { mapKey } from '../../base/bytes.ts';
+import { fixed } from '../../base/double-text.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { clampedInteger, double, Options } from '../arguments.ts';
-import { type Position, positionOfScore } from './cells.ts';
-import { readPosition, readUnit } from './measures.ts';
+import { clampedInteger, double, isWord, Options } from '../arguments.ts';
+import { limits, type Position, positionOfScore } from './cells.ts';
 import type { Shape } from './shapes.ts';
 
 export interface Request {
@@ -41,7 +41,7 @@ export const emptyRequest: Request = {
 
 /** What a word changes; `next` gives the arguments behind it. */
 type Read = (next: () => Buffer, before: Request, members: KeyElements) => Partial<Request>;
-export type Words = ReadonlyMap<string, Read>;
+type Words = ReadonlyMap<string, Read>;
 
 /** All commands know these. */
 export const showing: Words = new Map<string, Read>([
@@ -158,4 +158,27 @@ function countFrom(given: Buffer): number {
 
 function refuseIf(isWrong: boolean): void {
   if (isWrong) throw new RedisError(syntaxError);
+}
+
+// Positions and units as clients write them.
+
+/** In metres. */
+const units = { m: 1, km: 1000, ft: 0.3048, mi: 1609.34 } as const;
+
+export function readUnit(given: Buffer): number {
+  for (const [name, metres] of Object.entries(units)) if (isWord(given, name)) return metres;
+  throw new RedisError('ERR unsupported unit provided. please use M, KM, FT, MI');
+}
+
+export function readPosition(givenLongitude: Buffer, givenLatitude: Buffer): Position {
+  const longitude = double(givenLongitude);
+  const latitude = double(givenLatitude);
+  const isOnMap =
+    longitude >= limits.west &&
+    longitude <= limits.east &&
+    latitude >= limits.south &&
+    latitude <= limits.north;
+  if (isOnMap) return { longitude, latitude };
+  const pair = `${fixed(longitude, 6)},${fixed(latitude, 6)}`;
+  throw new RedisError(`ERR invalid longitude,latitude pair ${pair}`);
 }

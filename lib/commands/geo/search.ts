@@ -10,19 +10,20 @@ import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, firstTwoKeys } from '../arguments.ts';
-import type { Call, Handler, KeyWord } from '../command.ts';
-import { targetKeys } from '../command-index.ts';
+import type { Call, Handler } from '../command.ts';
+import type { KeyWord } from '../command-metadata.ts';
+import { targetKeys } from '../command-metadata.ts';
 import { elementsToRead, onFirstKey, storeElements, together } from '../elements.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { mapPaced, sortedPaced } from '../pacing.ts';
 import { type Position, positionOfScore, scoresIn } from './cells.ts';
-import { readPosition } from './measures.ts';
 import {
   centreAt,
   circle,
   emptyRequest,
   type Request,
   readOptions,
+  readPosition,
   searching,
   searchStoring,
   showing,
@@ -54,7 +55,7 @@ function membersWithin(
     if (searched.has(from)) continue;
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
-      if (members.size >= longMin) ports.goesOn();
+      if (members.size >= longMin) ports.health.goesOn();
       const score = scoreOfValue(value);
       const distance = distanceWithin(shape, positionOfScore(score));
       if (distance === undefined) continue;

@@ -14,6 +14,7 @@ import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
+import { firstArgument } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOfNames,
@@ -28,7 +29,6 @@ import {
   writesByName,
 } from '../elements.ts';
 import { wrongArgumentCount } from '../errors.ts';
-import { firstArgument } from '../key-positions.ts';
 import { hashEvent } from '../notifier.ts';
 import { mapPaced } from '../pacing.ts';
 import { checkPick, pick, pickRepeating } from '../picks.ts';

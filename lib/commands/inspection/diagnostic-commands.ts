@@ -2,14 +2,13 @@
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, noReply, ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { integerWithin } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
-import type { CommandEntry } from '../command-index.ts';
+import type { Call, Command, CommandEntry } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
 
 function monitor({ session, ports, diagnostics, batched }: Call): Reply {
   if (batched) throw new RedisError("ERR MONITOR isn't allowed for DENY BLOCKING client");
-  const client = ports.clients.byId(session.id);
+  const client = ports.connections.clients.byId(session.id);
   if (client === undefined || session.isMonitor) return noReply;
   diagnostics.monitor(client);
   return ok;

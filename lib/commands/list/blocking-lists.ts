@@ -10,8 +10,8 @@ import {
   timeoutAtEnd,
 } from '../blocking.ts';
 import type { Command, Handler } from '../command.ts';
+import { allButLast, firstTwoArguments } from '../command-metadata.ts';
 import { bulksOf, checked } from '../elements.ts';
-import { allButLast, firstTwoArguments } from '../key-positions.ts';
 import { popRequest } from '../pop-request.ts';
 import { type End, endOf, ends, popFirst } from './items.ts';
 import { type EndsOf, moves } from './moving.ts';

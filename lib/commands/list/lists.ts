@@ -4,6 +4,7 @@ import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, integerWithin } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
+import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOf,
@@ -15,7 +16,6 @@ import {
 } from '../elements.ts';
 import { wrongArgumentCount } from '../errors.ts';
 import { aloneOfCounted, popsFromFirst } from '../key-by-key.ts';
-import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { popRequest } from '../pop-request.ts';
 import { blockingListCommands } from './blocking-lists.ts';
 import { goesBefore, linsert, lrem, lset, ltrim } from './changing.ts';

@@ -12,17 +12,17 @@ import { argument } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
 import { wrongSubcommand } from '../errors.ts';
 import { helpSubcommand } from '../help.ts';
-import { isCluster } from '../ports.ts';
+import { isCluster } from '../settings.ts';
 import { subscribeTo, unsubscribeFrom } from './subscribing.ts';
 
 /** In a unit of work the message leaves when its writes are there to be read. */
 function publishTo(kind: Exclude<ClientKind, 'pattern'>): Handler {
   return ({ ports, unit }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
-    if (unit === undefined) return ports.pubsub.publish(kind, channel, message);
+    if (unit === undefined) return ports.connections.pubsub.publish(kind, channel, message);
     const [ownChannel, ownMessage] = [own(channel), own(message)];
-    unit.onCommit(() => ports.pubsub.publish(kind, ownChannel, ownMessage));
-    return ports.pubsub.receivers(kind, channel);
+    unit.onCommit(() => ports.connections.pubsub.publish(kind, ownChannel, ownMessage));
+    return ports.connections.pubsub.receivers(kind, channel);
   };
 }
 
@@ -30,7 +30,7 @@ function channelsOf(kind: Exclude<ClientKind, 'pattern'>): Handler {
   return ({ ports }, args) => {
     if (args.length > 3) throw new RedisError(wrongSubcommand('pubsub', args[1]));
     const pattern = args[2];
-    const names = ports.pubsub.names(kind, isCluster(ports));
+    const names = ports.connections.pubsub.names(kind, isCluster(ports));
     return pattern === undefined ? names : names.filter((name) => globMatches(pattern, name));
   };
 }
@@ -41,7 +41,7 @@ function subscribersOf(kind: Exclude<ClientKind, 'pattern'>): Handler {
       .slice(2)
       .flatMap((name): readonly Reply[] => [
         name,
-        ports.pubsub.subscribersOf(kind, name, isCluster(ports)),
+        ports.connections.pubsub.subscribersOf(kind, name, isCluster(ports)),
       ]);
 }
 
@@ -108,7 +108,7 @@ const subcommands: readonly Command[] = [
     since: '2.8.0',
     summary: 'Get the count of unique patterns pattern subscriptions',
     syntax: '',
-    handler: ({ ports }) => ports.pubsub.names('pattern', isCluster(ports)).length,
+    handler: ({ ports }) => ports.connections.pubsub.names('pattern', isCluster(ports)).length,
   },
   {
     ...common,

@@ -25,13 +25,13 @@ export function subscribeTo(kind: ClientKind): Handler {
       throw new RedisError("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
     }
     const names = args.slice(1).map(own);
-    const client = ports.clients.byId(session.id);
+    const client = ports.connections.clients.byId(session.id);
     if (client === undefined) return new Replies([]);
     const held = subscriptionsOf(call, client);
     const unique = new Map(names.map((name) => [mapKey(name), name])).values();
     const fresh = [...unique].filter((name) => !held.has(kind, name));
     held.opens();
-    const heard = ports.pubsub.subscribe(kind, fresh, client, () => session.isGone);
+    const heard = ports.connections.pubsub.subscribe(kind, fresh, client, () => session.isGone);
     return after(heard, () => {
       held.opened();
       return confirmed(session, kind, names, held);

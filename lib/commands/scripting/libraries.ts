@@ -4,11 +4,11 @@ import { after, type Later } from '../../base/later.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call } from '../command.ts';
 import { compiled, functionsDb, type KnownLibrary, type Libraries } from '../function-cache.ts';
-import { isCluster } from '../ports.ts';
+import { isCluster } from '../settings.ts';
 
 /** Reading and changing them takes several turns, so they are no part of a unit of work. */
 function storeOf({ unit, coordinator, ports }: Call): Coordinator {
-  return unit === undefined ? coordinator : ports.coordinator;
+  return unit === undefined ? coordinator : ports.keyspace.coordinator;
 }
 
 /** Compiled, and read again where that is due. `wanted`: the one function that is needed. */
@@ -43,7 +43,7 @@ export function libraryFrom({ ports }: Call, source: Buffer): KnownLibrary {
  * whole ring what they ask.
  */
 export function mayBeDone({ ports }: Call): boolean {
-  return isCluster(ports) && ports.severalMembers;
+  return isCluster(ports) && ports.cluster.severalMembers;
 }
 
 /** So to the others the same code is no second library. */
@@ -91,5 +91,5 @@ function keyOf(name: string): Buffer {
 /** Every member that is up reads the libraries again before it runs a function. */
 function changed({ functions, ports }: Call, names: readonly string[]): Later<void> {
   functions.changed(names);
-  return after(ports.otherScripts.functionsChanged(names), () => undefined);
+  return after(ports.cluster.otherScripts.functionsChanged(names), () => undefined);
 }

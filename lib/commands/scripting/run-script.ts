@@ -4,9 +4,10 @@
  * when it ends with an error, as in Redis; one that runs out of time, memory or stack leaves
  * nothing.
  */
-import { isBytes } from '../../base/bytes.ts';
+import { isBytes, mapKey } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
+import { hashable } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
 import { MemoryWatch } from '../../redis/lua/memory-watch.ts';
 import {
@@ -20,23 +21,23 @@ import {
 } from '../../redis/resp/reply.ts';
 import { notHere } from '../../replication/transactions/unit.ts';
 import { argument, clampedInteger } from '../arguments.ts';
+import type { CommandEntry } from '../command.ts';
 import { type Call, drawn, type Handler } from '../command.ts';
-import type { CommandEntry } from '../command-index.ts';
 import { noteDenial } from '../denials.ts';
 import { denialFor, refusalInScript } from '../permissions.ts';
-import { isCluster, type Ports } from '../ports.ts';
+import type { Ports } from '../ports.ts';
 import type { SeenContexts } from '../seen-contexts.ts';
 import { Session } from '../session.ts';
+import { isCluster } from '../settings.ts';
 import { runInside, unitOf, within } from '../together.ts';
-import { ScriptWaits } from './script-waits.ts';
 
 /** What is run: a script of EVAL, or a function of a library. */
-export interface Runnable {
+interface Runnable {
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   run(run: ScriptRun): ScriptReply;
 }
 
-export interface ScriptArguments {
+interface ScriptArguments {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
   /** EVAL_RO and its like, or the script's own flag. */
@@ -191,7 +192,7 @@ class Run implements ScriptRun {
 
   /** A node that takes no writes takes none from scripts. */
   #refusalOfNode({ writes }: CommandEntry): ErrorReply | undefined {
-    const refusal = writes ? this.#call.ports.refusal() : undefined;
+    const refusal = writes ? this.#call.ports.health.refusal() : undefined;
     return refusal && new ErrorReply(refusal.text);
   }
 
@@ -202,7 +203,7 @@ class Run implements ScriptRun {
   #refusalOfDisk(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
     if (!entry.writes) return undefined;
     const { ports, session } = this.#call;
-    const refusal = ports.diskRefusal(entry, args, session.db, this.#usesDiskReserve);
+    const refusal = ports.health.diskRefusal(entry, args, session.db, this.#usesDiskReserve);
     if (refusal === undefined) {
       this.#usesDiskReserve = true;
       return undefined;
@@ -229,7 +230,7 @@ class Run implements ScriptRun {
   }
 
   #watch(): MemoryWatch {
-    this.#memory ??= new MemoryWatch(() => this.#call.ports.process().usedMemoryBytes);
+    this.#memory ??= new MemoryWatch(() => this.#call.ports.server.process().usedMemoryBytes);
     return this.#memory;
   }
 
@@ -276,7 +277,7 @@ function thresholdMs({ settings }: Ports): number {
 function timeLimitMs(ports: Ports): number {
   return Math.min(
     thresholdMs(ports),
-    ports.severalMembers ? timeInRingMaxMs : Number.POSITIVE_INFINITY,
+    ports.cluster.severalMembers ? timeInRingMaxMs : Number.POSITIVE_INFINITY,
   );
 }
 
@@ -343,5 +344,33 @@ function replyOf(answer: ScriptReply): Reply {
       return new MapReply(
         answer.entries.map(([key, value]) => [replyOf(key), replyOf(value)] as const),
       );
+  }
+}
+
+// A command that cannot answer in the turn (KEYS, SCAN) makes a script run again, with a new time
+// limit each time. One that works its way through a database may take that long; one that keeps
+// asking is in an endless loop, and has the time of one run for all of them together.
+
+/** A SCAN over millions of keys needs fewer. */
+const waitsMax = 1000;
+const repeatsMax = 10;
+
+class ScriptWaits {
+  /** When the first run began that had to wait. */
+  readonly sinceMs: number;
+  readonly #requests = new Set<string>();
+  #count = 0;
+
+  constructor(sinceMs: number) {
+    this.sinceMs = sinceMs;
+  }
+
+  add(request: readonly Buffer[]): void {
+    this.#count += 1;
+    if (this.#count <= waitsMax) this.#requests.add(hashable(request.map(mapKey).join(' ')));
+  }
+
+  get seemEndless(): boolean {
+    return this.#count - this.#requests.size > repeatsMax;
   }
 }

@@ -34,7 +34,7 @@ function bySource(isReadOnly: boolean): Handler {
 function find({ ports, scripts }: Call, sha1: string): Later<KnownScript | undefined> {
   const known = scripts.find(sha1);
   if (known !== undefined || !/^[0-9a-f]{40}$/.test(sha1)) return known;
-  return after(ports.otherScripts.find(sha1), (source) => {
+  return after(ports.cluster.otherScripts.find(sha1), (source) => {
     if (source !== undefined) scripts.learn(source);
     return scripts.find(sha1);
   });
@@ -52,7 +52,7 @@ function bySha1(isReadOnly: boolean): Handler {
 function load(call: Call, args: readonly Buffer[]): Later<Reply> {
   const source = argument(args, 2);
   const { sha1 } = call.scripts.take(source, 'loaded');
-  return after(call.ports.otherScripts.share(source), () => sha1);
+  return after(call.ports.cluster.otherScripts.share(source), () => sha1);
 }
 
 async function exists(call: Call, args: readonly Buffer[]): Promise<Reply> {
@@ -67,7 +67,7 @@ function flush({ scripts, ports }: Call, args: readonly Buffer[]): Later<Reply> 
     throw new RedisError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
   }
   scripts.flush();
-  return after(ports.otherScripts.flush(), () => ok);
+  return after(ports.cluster.otherScripts.flush(), () => ok);
 }
 
 const debug: Handler = (_call, args) => {

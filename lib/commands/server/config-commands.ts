@@ -38,19 +38,19 @@ function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
 function resetStatistics({ ports, statistics, commands }: Call): Reply {
   statistics.reset();
   for (const { counters } of commands.all) counters.reset();
-  const { traffic } = ports;
+  const { traffic } = ports.connections;
   traffic.connectionsReceived = 0;
   traffic.connectionsRejected = 0;
   traffic.bytesRead = 0;
   traffic.bytesWritten = 0;
   traffic.outputLimitDisconnections = 0;
   traffic.queryLimitDisconnections = 0;
-  ports.resetStatistics();
+  ports.metrics.resetStatistics();
   return ok;
 }
 
 function rewrite({ ports }: Call): Reply {
-  const { file, lines, defaultLine } = ports.users;
+  const { file, lines, defaultLine } = ports.connections.users;
   ports.settings.rewrite(file === undefined ? lines : [], defaultLine);
   ports.system.log.notice('the configuration file has been rewritten');
   return ok;

@@ -8,8 +8,9 @@ import { after, type Later } from '../../base/later.ts';
 import { humanSize } from '../../base/units.ts';
 import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { Call } from '../command.ts';
-import { type InfoFields, isCluster } from '../ports.ts';
+import type { InfoFields } from '../ports.ts';
 import { redisVersion } from '../redis-version.ts';
+import { isCluster } from '../settings.ts';
 
 interface Section {
   readonly title: string;
@@ -23,7 +24,7 @@ const sections: { readonly [name: string]: Section } = {
   server: { title: 'Server', fields: serverFields },
   clients: { title: 'Clients', fields: clientFields },
   memory: { title: 'Memory', fields: memoryFields },
-  persistence: { title: 'Persistence', fields: ({ ports }) => ports.persistence() },
+  persistence: { title: 'Persistence', fields: ({ ports }) => ports.metrics.persistence() },
   stats: { title: 'Stats', fields: statsFields },
   replication: { title: 'Replication', fields: replicationFields },
   cpu: { title: 'CPU', fields: cpuFields },
@@ -36,7 +37,7 @@ const sections: { readonly [name: string]: Section } = {
     fields: ({ ports }) => [['cluster_enabled', isCluster(ports) ? 1 : 0]],
   },
   keyspace: { title: 'Keyspace', fields: keyspaceFields },
-  dynamo: { title: 'Dynamo', fields: ({ ports }) => ports.dynamo() },
+  dynamo: { title: 'Dynamo', fields: ({ ports }) => ports.metrics.dynamo() },
 };
 
 export function info(call: Call, args: readonly Buffer[]): Later<Reply> {
@@ -68,20 +69,20 @@ function line([name, value]: readonly [string, string | number]): string {
 }
 
 function serverFields({ ports }: Call): InfoFields {
-  const facts = ports.process();
+  const facts = ports.server.process();
   const nowMs = ports.system.clock.wallMs();
   return [
     ['redis_version', redisVersion],
     ['redis_git_sha1', '00000000'],
     ['redis_git_dirty', 0],
     ['redis_mode', isCluster(ports) ? 'cluster' : 'standalone'],
-    ['redynamo_version', ports.version],
+    ['redynamo_version', ports.server.version],
     ['node_version', facts.nodeVersion],
     ['os', facts.os],
     ['arch_bits', 64],
     ['process_id', facts.processId],
-    ['run_id', ports.runId],
-    ['tcp_port', ports.clientPort],
+    ['run_id', ports.server.runId],
+    ['tcp_port', ports.server.clientPort],
     ['server_time_usec', nowMs * 1000],
     ['uptime_in_seconds', Math.floor(facts.uptimeMs / 1000)],
     ['uptime_in_days', Math.floor(facts.uptimeMs / 86_400_000)],
@@ -92,7 +93,7 @@ function serverFields({ ports }: Call): InfoFields {
 
 function clientFields({ ports, statistics, pause, notifier }: Call): InfoFields {
   return [
-    ['connected_clients', ports.clients.count],
+    ['connected_clients', ports.connections.clients.count],
     ['cluster_connections', 0],
     ['maxclients', ports.settings.number('maxclients')],
     ['blocked_clients', statistics.blockedClients + pause.count],
@@ -101,7 +102,7 @@ function clientFields({ ports, statistics, pause, notifier }: Call): InfoFields 
 }
 
 function memoryFields({ ports, scripts }: Call): InfoFields {
-  const facts = ports.process();
+  const facts = ports.server.process();
   return [
     ['used_memory', facts.usedMemoryBytes],
     ['used_memory_human', humanSize(facts.usedMemoryBytes)],
@@ -128,7 +129,8 @@ function ratio(part: number, whole: number): string {
 
 function statsFields({ ports, statistics, notifier }: Call): InfoFields {
   const tracking = notifier.caches.totals();
-  const { pubsub, traffic, system } = ports;
+  const { pubsub, traffic } = ports.connections;
+  const { system } = ports;
   return [
     ['total_connections_received', traffic.connectionsReceived],
     ['total_commands_processed', statistics.commands],
@@ -141,7 +143,7 @@ function statsFields({ ports, statistics, notifier }: Call): InfoFields {
     ['sync_full', 0],
     ['sync_partial_ok', 0],
     ['sync_partial_err', 0],
-    ['expired_keys', ports.expiredKeys()],
+    ['expired_keys', ports.metrics.expiredKeys()],
     ['evicted_keys', 0],
     ['evicted_clients', 0],
     ['keyspace_hits', statistics.keyspaceHits],
@@ -163,7 +165,7 @@ function replicationFields({ ports }: Call): InfoFields {
   return [
     ['role', 'master'],
     ['connected_slaves', 0],
-    ['master_replid', ports.runId],
+    ['master_replid', ports.server.runId],
     ['master_replid2', '0'.repeat(40)],
     ['master_repl_offset', 0],
     ['second_repl_offset', -1],
@@ -172,7 +174,7 @@ function replicationFields({ ports }: Call): InfoFields {
 }
 
 function cpuFields({ ports }: Call): InfoFields {
-  const facts = ports.process();
+  const facts = ports.server.process();
   return [
     ['used_cpu_sys', facts.systemCpuSeconds.toFixed(6)],
     ['used_cpu_user', facts.userCpuSeconds.toFixed(6)],

@@ -13,7 +13,7 @@ import { waitCommand } from './wait.ts';
 function time(call: Call): Reply {
   // Anew in each run, as others may have stored later times, unless the script names keys by it.
   const isKept = (): boolean => call.unit?.hasStrayed === true;
-  const nowUs = drawn(call, 'time', () => call.ports.timeUs(), isKept);
+  const nowUs = drawn(call, 'time', () => call.ports.server.timeUs(), isKept);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
 }
 

@@ -5,6 +5,7 @@ import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, clampedInteger, firstTwoKeys, integer64 } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOfNames,
@@ -20,7 +21,6 @@ import {
   writes,
   writesByName,
 } from '../elements.ts';
-import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { setEvent } from '../notifier.ts';
 import { checkPick, pick, pickDistinct, pickRepeating } from '../picks.ts';
 import { algebraCommands } from './algebra.ts';
@@ -34,7 +34,7 @@ const notPositive = 'ERR value is out of range, must be positive';
  */
 function add(set: KeyElements, member: string, { ports }: Call): boolean {
   const isNew = !set.has(member);
-  if (isNew || ports.severalMembers) set.set(member, '');
+  if (isNew || ports.cluster.severalMembers) set.set(member, '');
   return isNew;
 }
 

@@ -13,15 +13,13 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import { elementsIn, lookUpAny } from '../access.ts';
 import { argument, clampedInteger, double, firstKey, Options } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import { targetKeys } from '../command-index.ts';
+import { firstArgument, targetKeys } from '../command-metadata.ts';
 import { anyElementsOf, bulkOf, countLook, storeElements } from '../elements.ts';
-import { firstArgument } from '../key-positions.ts';
 import { listEvent } from '../notifier.ts';
 import { listPaced, mapPaced, sortedPaced } from '../pacing.ts';
-import { isCluster } from '../ports.ts';
 import { membersOf } from '../set/members.ts';
+import { isCluster } from '../settings.ts';
 import { onlyAsUnit } from '../together.ts';
-import { keyFor, type Pattern, patternOf } from './patterns.ts';
 
 const noScore = "ERR One or more scores can't be converted into double";
 
@@ -277,3 +275,27 @@ export const sortCommands: readonly Command[] = [
     handler: onlyAsUnit(sortBy(false), firstKey),
   },
 ];
+
+// Keys that SORT finds by its elements: `weight_*`, `user_*->age`, or `#` for the element.
+
+interface Pattern {
+  readonly text: string;
+  /** undefined: the whole key is meant. */
+  readonly field: string | undefined;
+}
+
+/** Patterns and elements are bytes as text (`mapKey`). */
+function patternOf(text: string): Pattern {
+  const star = text.indexOf('*');
+  const arrow = star < 0 ? -1 : text.indexOf('->', star + 1);
+  const hasField = arrow >= 0 && arrow + 2 < text.length;
+  return hasField
+    ? { text: text.slice(0, arrow), field: text.slice(arrow + 2) }
+    : { text, field: undefined };
+}
+
+/** undefined: the pattern has no place for an element, and names nothing. */
+function keyFor({ text }: Pattern, element: string): string | undefined {
+  const star = text.indexOf('*');
+  return star < 0 ? undefined : text.slice(0, star) + element + text.slice(star + 1);
+}

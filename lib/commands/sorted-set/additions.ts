@@ -71,7 +71,8 @@ function add(members: KeyElements, call: Call, key: Buffer, request: Request): R
     latest = scoreAfter(before, given, flags);
     if (latest === undefined) continue;
     // Over a ring the same score is written again: a removal that has not seen this must not win.
-    if (latest !== before || call.ports.severalMembers) members.set(name, valueOfScore(latest));
+    if (latest !== before || call.ports.cluster.severalMembers)
+      members.set(name, valueOfScore(latest));
     if (before === undefined) added += 1;
     else if (latest !== before) updated += 1;
   }

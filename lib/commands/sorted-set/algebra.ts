@@ -12,10 +12,14 @@ import { elementKinds } from '../../storage/engine/element-keys.ts';
 import { isCollection } from '../access.ts';
 import { argument, clampedInteger, double, integerWithin, Options } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
-import { countedKeys } from '../command-index.ts';
-import { difference as differenceOfSets } from '../difference.ts';
+import { countedKeys } from '../command-metadata.ts';
 import { elementsToRead, storeElements, together } from '../elements.ts';
-import { type Algebra, gathered, type Members } from '../gathering.ts';
+import {
+  type Algebra,
+  difference as differenceOfSets,
+  gathered,
+  type Members,
+} from '../gathering.ts';
 import { type Made, storesGathered } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';
 import { mapPaced, sortedPaced } from '../pacing.ts';

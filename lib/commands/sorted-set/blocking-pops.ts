@@ -2,8 +2,8 @@
 import { nullArray } from '../../redis/resp/reply.ts';
 import { popsFromCountedKeys, popsFromKeys } from '../blocking.ts';
 import type { Command, Handler } from '../command.ts';
+import { allButLast } from '../command-metadata.ts';
 import { checked } from '../elements.ts';
-import { allButLast } from '../key-positions.ts';
 import { popRequest } from '../pop-request.ts';
 import { type PopEnd, popEnds, popFirst, popFrom } from './pops.ts';
 import { memberWithScore } from './replies.ts';

@@ -6,7 +6,7 @@ import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { argument, integerWithin } from '../arguments.ts';
 import type { Call, Handler } from '../command.ts';
-import { countedKeys } from '../command-index.ts';
+import { countedKeys } from '../command-metadata.ts';
 import { changed, elementsToChange, onFirstKey } from '../elements.ts';
 import { aloneOfCounted, popsFromFirst } from '../key-by-key.ts';
 import { sortedSetEvent } from '../notifier.ts';

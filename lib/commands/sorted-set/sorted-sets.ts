@@ -3,8 +3,8 @@
  * (`model/collections/scores.ts`), so that the order of the values is that of the set.
  */
 import type { Command } from '../command.ts';
+import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import { byName, checked, reads, readsByName, writes } from '../elements.ts';
-import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { checkPick } from '../picks.ts';
 import { zadd, zincrby } from './additions.ts';
 import { combined, combinedStore, zintercard } from './algebra.ts';

@@ -1,8 +1,8 @@
 import type { Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
 import { type Command, wallMsOf } from '../command.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { countLook } from '../elements.ts';
-import { firstArgument } from '../key-positions.ts';
 import { type ConsumerGroup, neededGroup } from './consumer-group.ts';
 import { meet } from './delivery.ts';
 import { asTheyAre, changesStream, entryReply, nameAt } from './on-stream.ts';

@@ -3,8 +3,8 @@ import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import { type Command, drawn, wallMsOf } from '../command.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { wrongArgumentCount } from '../errors.ts';
-import { firstArgument } from '../key-positions.ts';
 import { unitOf } from '../together.ts';
 import { type ChoosesId, readNewId } from './new-id.ts';
 import { asTheyAre, changesStream, entryReply, onStream, readIds } from './on-stream.ts';
@@ -66,7 +66,7 @@ const xadd = changesStream(readNewEntry, (stream, entry, { call, key, tell }) =>
   if (id <= last) throw new RedisError(notAbove);
   stream.add(id, fields);
   // A group that has read a later entry never gets this one.
-  if (call.ports.severalMembers && stream.hasGroups) unitOf(call).mustComeFirst();
+  if (call.ports.cluster.severalMembers && stream.hasGroups) unitOf(call).mustComeFirst();
   tell('xadd');
   if (trimming !== undefined && trim(stream, trimming, call.ports.settings) > 0) tell('xtrim');
   return shownId(id);

@@ -11,8 +11,8 @@ import type { UpdateResult } from '../../replication/coordinator/common/coordina
 import { lookUp, lookUpToWrite, update } from '../access.ts';
 import { argument, firstKey, integer64, integerWithin, Options } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { edits } from '../edit-lines.ts';
-import { firstArgument } from '../key-positions.ts';
 import type { KeyEvent } from '../notifier.ts';
 import { onlyAsUnit } from '../together.ts';
 import { type FieldType, fitted, type Overflow, readField, writeField } from './bit-fields.ts';
@@ -122,7 +122,7 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
     kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
   );
   const grows = length > bytes.length;
-  if (grows && call.ports.severalMembers && length > ringStringBytesMax) {
+  if (grows && call.ports.cluster.severalMembers && length > ringStringBytesMax) {
     throw new RedisError(noOffset);
   }
   if (grows) write(length - 1, zeroByte, []);

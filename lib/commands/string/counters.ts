@@ -11,7 +11,7 @@ import type { UpdateResult } from '../../replication/coordinator/common/coordina
 import { update } from '../access.ts';
 import { argument, integer64 } from '../arguments.ts';
 import type { Call, Command } from '../command.ts';
-import { firstArgument } from '../key-positions.ts';
+import { firstArgument } from '../command-metadata.ts';
 
 function increment(call: Call, key: Buffer, by: bigint): Later<Reply> {
   return shaped(update(call, key, { kind: 'increment', by }), sum);

@@ -11,10 +11,9 @@ import { glance, update } from '../access.ts';
 import { noOwnerOfAll, refuseApart } from '../apart.ts';
 import { argument, ownAll } from '../arguments.ts';
 import type { Call, Command, Handler } from '../command.ts';
-import { largeRequestArguments } from '../dispatch.ts';
+import { everyArgument, everySecondArgument, largeRequestArguments } from '../command-metadata.ts';
 import { wrongArgumentCount } from '../errors.ts';
 import { readEach, writeEach } from '../fan-out.ts';
-import { everyArgument, everySecondArgument } from '../key-positions.ts';
 import { asUnit, delegateOne } from '../together.ts';
 import { mget } from './mget.ts';
 

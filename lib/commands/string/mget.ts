@@ -13,7 +13,7 @@ import { AggregateHeader, noReply, Replies, type Reply } from '../../redis/resp/
 import { replyBytes } from '../../redis/resp/reply-size.ts';
 import { bytesOrNull, lookUpAny, readString } from '../access.ts';
 import type { Call, Handler } from '../command.ts';
-import { largeRequestArguments } from '../dispatch.ts';
+import { largeRequestArguments } from '../command-metadata.ts';
 import { readEach } from '../fan-out.ts';
 import { ReplyBudget } from '../reply-budget.ts';
 import type { ReplyStream } from '../session.ts';
@@ -64,7 +64,7 @@ async function streamValues(
   keys: readonly Buffer[],
   stream: ReplyStream,
 ): Promise<Reply> {
-  const { severalMembers } = call.ports;
+  const { severalMembers } = call.ports.cluster;
   let part: Reply[] = [new AggregateHeader('array', keys.length)];
   let bytes = 0;
   let sliceKeys = severalMembers ? firstSliceKeys : largeRequestArguments;

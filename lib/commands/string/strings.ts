@@ -27,8 +27,8 @@ import {
   Options,
 } from '../arguments.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import type { AccessPath } from '../in-flight.ts';
-import { firstArgument } from '../key-positions.ts';
+import type { AccessPath } from '../command-metadata.ts';
+import { firstArgument } from '../command-metadata.ts';
 import { counterCommands } from './counters.ts';
 import { manyValueCommands } from './many-values.ts';
 import { substringCommands } from './substrings.ts';

@@ -8,9 +8,9 @@ import type { UpdateResult } from '../../replication/coordinator/common/coordina
 import { isCollection, lookUp, lookUpAny, update } from '../access.ts';
 import { argument, clampedInteger, Options } from '../arguments.ts';
 import type { Command, Handler } from '../command.ts';
+import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import { edits } from '../edit-lines.ts';
 import { readEach } from '../fan-out.ts';
-import { firstArgument, firstTwoArguments } from '../key-positions.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 
 const append: Handler = (call, args) =>

@@ -3,7 +3,7 @@
  * Redis.
  */
 import { isIP } from 'node:net';
-import type { Settings } from '../../commands/ports.ts';
+import type { Settings } from '../../commands/settings.ts';
 
 export const tooManyClients = 'ERR max number of clients reached';
 

@@ -3,8 +3,9 @@
  * because with Redis' defaults one slow reader, or one client without a password, can fill the
  * memory.
  */
-import { noLimit, type OutputLimit, outputLimit } from '../../commands/output-limit.ts';
-import type { Settings } from '../../commands/ports.ts';
+
+import type { Settings } from '../../commands/settings.ts';
+import { noLimit, type OutputLimit, outputLimit } from '../../commands/settings.ts';
 
 /** How many requests a connection may start in one turn of the event loop. */
 export const requestsPerTurnMax = 128;

@@ -6,12 +6,19 @@ import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
 import type { Founding } from '../../cluster/membership/founding.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
+import type { AofSupport } from '../../commands/aof-support.ts';
 import type { Command } from '../../commands/command.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
-import { EditLines } from '../../commands/edit-lines.ts';
+import { commandTable } from '../../commands/dispatch/table.ts';
+import { withAofSupport } from '../../commands/dump/loading.ts';
 import type { KeptNames } from '../../commands/function-cache.ts';
 import { keyEvents } from '../../commands/notifier.ts';
-import type { RingChanges as Changes, Ports } from '../../commands/ports.ts';
+import type {
+  RingChanges as Changes,
+  ConnectionsPort,
+  Ports,
+  ServerPort,
+} from '../../commands/ports.ts';
 import type { Saves } from '../../commands/saves.ts';
 import { contextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
@@ -52,19 +59,8 @@ type Components = InfoSources & {
 };
 
 /** What the process that hosts the node provides to commands. */
-interface Host
-  extends Pick<
-    Ports,
-    | 'clients'
-    | 'traffic'
-    | 'pubsub'
-    | 'users'
-    | 'aof'
-    | 'version'
-    | 'clientPort'
-    | 'process'
-    | 'shutdown'
-  > {
+interface Host extends ConnectionsPort, Omit<ServerPort, 'runId' | 'timeUs'> {
+  readonly aof?: AofSupport;
   readonly storage: Pick<Storage, 'files'>;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
@@ -75,7 +71,8 @@ interface Host
 export function dispatcherOf(components: Components, ports: Host, saves: Saves): Dispatcher {
   const { coordination, replica, sweeper } = components;
   const { coordinator } = coordination.operations;
-  const dispatch = new Dispatcher(coordinator, portsOf(components, ports, saves), ports.commands);
+  const rows = withAofSupport(ports.commands ?? commandTable, ports.aof);
+  const dispatch = new Dispatcher(coordinator, portsOf(components, ports, saves), rows);
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isOn) return;
     const { db, key } = parseDataKey(storageKey);
@@ -104,50 +101,71 @@ function portsOf(components: Components, ports: Host, saves: Saves): Ports {
   const { counts, losses, ringClock, founding } = components;
   const { operations, delegation, refusals } = coordination;
   return {
-    ...ports,
-    files: ports.storage.files,
-    saves,
-    editLines: new EditLines((db, key) => coordination.storedBytes(db, key)),
     system,
-    timeUs: () => ringClock.timeUs(),
     settings: config,
-    longWaits,
-    get units() {
-      return operations.units;
+    keyspace: {
+      storedBytes: (db, key) => coordination.storedBytes(db, key),
+      get units() {
+        return operations.units;
+      },
+      waits: operations.waits,
+      parcels: operations.parcels,
+      coordinator: operations.coordinator,
+      contexts: contextCodec(topology.identity.ringKey, system.hashes),
+      keysInSlot: (slot) => coordination.keysInSlot(slot),
+      lastLife: (db, key) => coordination.lastLife(db, key),
+      prefetch: (keys) => coordination.prefetch(keys),
     },
-    otherScripts: coordination.scripts,
-    libraryNames: components.libraryNames,
-    waits: operations.waits,
-    parcels: operations.parcels,
-    coordinator: operations.coordinator,
-    contexts: contextCodec(topology.identity.ringKey, system.hashes),
-    runId: system.random.bytes(20).toString('hex'),
-    ring: () => coordination.ring(),
-    members: coordination.members,
-    slotMap: () => coordination.slotMaps.current(),
-    keysInSlot: (slot) => coordination.keysInSlot(slot),
-    lastLife: (db, key) => coordination.lastLife(db, key),
-    changes: changesOf(components, ports),
-    prefetch: (keys) => coordination.prefetch(keys),
-    goesOn: () => coordination.goesOn(),
-    refusal: () => founding.refusal ?? refusals.current,
-    diskRefusal: coordination.fullDisks.refusal.bind(coordination.fullDisks),
-    outage: () => readiness.outage,
-    get severalMembers() {
-      return !operations.isAlone;
+    cluster: {
+      otherScripts: coordination.scripts,
+      ring: () => coordination.ring(),
+      members: coordination.members,
+      slotMap: () => coordination.slotMaps.current(),
+      changes: changesOf(components, ports),
+      get severalMembers() {
+        return !operations.isAlone;
+      },
+      wayChanges: () => coordination.wayChanges,
+      holdBack: coordination.holdBack,
+      delegate: (peer, body) => delegation.send(peer, body),
     },
-    wayChanges: () => coordination.wayChanges,
-    holdBack: coordination.holdBack,
-    stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
-    delegate: (peer, body) => delegation.send(peer, body),
-    persistence: () => persistenceFields(components, saves),
-    dynamo: () => dynamoFields(components, ports.process().eventLoopDelayP99Ms),
-    damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
-    expiredKeys: () => sweeper.expiredKeys,
-    resetStatistics: () => {
-      counts.reset();
-      losses.forget();
-      sweeper.expiredKeys = 0;
+    health: {
+      goesOn: () => coordination.goesOn(),
+      refusal: () => founding.refusal ?? refusals.current,
+      diskRefusal: coordination.fullDisks.refusal.bind(coordination.fullDisks),
+      outage: () => readiness.outage,
+      stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
+    },
+    connections: {
+      clients: ports.clients,
+      traffic: ports.traffic,
+      users: ports.users,
+      pubsub: ports.pubsub,
+    },
+    disk: {
+      files: ports.storage.files,
+      saves,
+      libraryNames: components.libraryNames,
+    },
+    metrics: {
+      longWaits,
+      persistence: () => persistenceFields(components, saves),
+      dynamo: () => dynamoFields(components, ports.process().eventLoopDelayP99Ms),
+      damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
+      expiredKeys: () => sweeper.expiredKeys,
+      resetStatistics: () => {
+        counts.reset();
+        losses.forget();
+        sweeper.expiredKeys = 0;
+      },
+    },
+    server: {
+      clientPort: ports.clientPort,
+      version: ports.version,
+      process: () => ports.process(),
+      shutdown: () => ports.shutdown(),
+      timeUs: () => ringClock.timeUs(),
+      runId: system.random.bytes(20).toString('hex'),
     },
   };
 }

@@ -66,9 +66,9 @@ describe('what requests wait for', () => {
       summary: 'Wait for other nodes',
       syntax: 'key',
       handler: async ({ ports }, [, key = Buffer.of()]) => {
-        const sinceMs = ports.longWaits.nowMs;
+        const sinceMs = ports.metrics.longWaits.nowMs;
         await frame.time.advance(50);
-        ports.longWaits.note('quorum', slotOf(key), sinceMs);
+        ports.metrics.longWaits.note('quorum', slotOf(key), sinceMs);
         return 1;
       },
     };
