@@ -7,7 +7,7 @@ import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Pings } from '../../lib/cluster/leadership/pings.ts';
 import { RingClock } from '../../lib/cluster/membership/ring-clock.ts';
 import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
-import { decodeBatch, encodeBatch } from '../../lib/commands/delegated.ts';
+import { decodeBatch, encodeBatch } from '../../lib/commands/forwarding/delegated.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../lib/model/causal/record-codec.ts';
 import { encodeEndpoint } from '../../lib/model/ring/client-endpoint.ts';
 import { SlotSet } from '../../lib/model/ring/slot-set.ts';

@@ -11,7 +11,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/commands/together.ts',
+        file: 'lib/commands/transactions/together.ts',
         find: "if (node === 'several') return apart(call, copiedAll(args));",
         replace: 'if (node !== undefined) return apart(call, copiedAll(args));',
       },

@@ -180,7 +180,7 @@ export const mutants: readonly Mutant[] = [
     why: 'commands of one connection overtake each other on a key',
     edits: [
       {
-        file: 'lib/commands/in-flight.ts',
+        file: 'lib/commands/session/in-flight.ts',
         find: '    this.#over ??= new Deferred();',
         replace: '',
       },
@@ -191,7 +191,7 @@ export const mutants: readonly Mutant[] = [
     why: 'EXEC does not look again at what was watched',
     edits: [
       {
-        file: 'lib/commands/versions.ts',
+        file: 'lib/commands/transactions/versions.ts',
         find: 'if (watched.length === 0) return false;',
         replace: 'if (watched.length >= 0) return false;',
       },

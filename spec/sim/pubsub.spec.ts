@@ -1,6 +1,6 @@
 /** Publish and subscribe over a ring: the real nodes over a simulated world. */
 import { expect } from 'chai';
-import type { Session } from '../../lib/commands/session.ts';
+import type { Session } from '../../lib/commands/session/session.ts';
 import { SimRing } from './sim-ring.ts';
 
 interface Subscriber {

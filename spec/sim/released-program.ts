@@ -1,7 +1,7 @@
 /** The node of the first release on a simulated machine, so that rings of both versions are run. */
 import { dirname, join } from 'node:path';
 import { Deferred } from '../../lib/base/later.ts';
-import type { Dispatch } from '../../lib/commands/dispatch.ts';
+import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
 import { processPorts } from '../support/fake-ports.ts';

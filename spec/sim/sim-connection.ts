@@ -6,7 +6,7 @@
  * The bytes of a request are the server's own: they are overwritten when it has been handed over.
  */
 import { Deferred } from '../../lib/base/later.ts';
-import type { Session } from '../../lib/commands/session.ts';
+import type { Session } from '../../lib/commands/session/session.ts';
 import { plain } from '../support/fake-ports.ts';
 import type { SimMachine } from './sim-machine.ts';
 

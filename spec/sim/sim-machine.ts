@@ -11,7 +11,7 @@ import { realSystem } from '../../lib/base/runtime/system.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
-import { Session } from '../../lib/commands/session.ts';
+import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';

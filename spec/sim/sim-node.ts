@@ -6,7 +6,7 @@ import { Deferred, isLater, type Later } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
 import { realSystem } from '../../lib/base/runtime/system.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
-import { Session } from '../../lib/commands/session.ts';
+import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';

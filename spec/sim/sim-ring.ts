@@ -5,7 +5,7 @@
 import type { Deferred } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
-import type { Session } from '../../lib/commands/session.ts';
+import type { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { plain } from '../support/fake-ports.ts';
 import { type Chaos, ChaosTransport, noChaos } from './chaos-transport.ts';

@@ -1,6 +1,6 @@
 /** Streams over a ring that splits: what each side adds, and what is left of it. */
 import { expect } from 'chai';
-import { writtenKeysMax } from '../../lib/commands/written-keys.ts';
+import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 

@@ -1,6 +1,6 @@
 /** WAIT over a ring, behind each way in which a connection can write. */
 import { expect } from 'chai';
-import { writtenKeysMax } from '../../lib/commands/written-keys.ts';
+import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';

@@ -3,7 +3,7 @@
  * turn, as the read buffer of a socket is, so a handler that keeps borrowed bytes is found out.
  */
 import { expect } from 'chai';
-import type { Session } from '../../lib/commands/session.ts';
+import type { Session } from '../../lib/commands/session/session.ts';
 import { Frame, plain } from './fake-ports.ts';
 import type { MemoryCoordinator } from './memory-coordinator.ts';
 

@@ -9,11 +9,7 @@ import { isLater, type Later, nothing } from '../../lib/base/later.ts';
 import { LongWaits } from '../../lib/base/runtime/long-waits.ts';
 import { HoldBack } from '../../lib/cluster/leadership/hold-back.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
-import type { Client, ClientUse, Traffic } from '../../lib/commands/clients.ts';
-import type { Command } from '../../lib/commands/command.ts';
-import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
-import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
-import { commandTable } from '../../lib/commands/dispatch/table.ts';
+import type { Command } from '../../lib/commands/core/command.ts';
 import type {
   ClusterPort,
   HealthPort,
@@ -22,10 +18,14 @@ import type {
   ProcessView,
   Ring,
   RingChanges,
-} from '../../lib/commands/ports.ts';
-import { Saves } from '../../lib/commands/saves.ts';
-import { Session } from '../../lib/commands/session.ts';
-import { Users } from '../../lib/commands/users.ts';
+} from '../../lib/commands/core/ports.ts';
+import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
+import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
+import { commandTable } from '../../lib/commands/dispatch/table.ts';
+import { Saves } from '../../lib/commands/dump-files/saves.ts';
+import type { Client, ClientUse, Traffic } from '../../lib/commands/session/clients.ts';
+import { Session } from '../../lib/commands/session/session.ts';
+import { Users } from '../../lib/commands/session/users.ts';
 import { contextCodec } from '../../lib/model/causal/context.ts';
 import { firstLayout } from '../../lib/model/ring/claim.ts';
 import { type SlotMap, slotMapOf } from '../../lib/model/ring/slot-map.ts';

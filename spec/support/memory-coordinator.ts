@@ -6,7 +6,7 @@
 import { expect } from 'chai';
 import { mapKey, own } from '../../lib/base/bytes.ts';
 import { after, Deferred, type Later } from '../../lib/base/later.ts';
-import type { AccessPath } from '../../lib/commands/command-metadata.ts';
+import type { AccessPath } from '../../lib/commands/metadata/command-metadata.ts';
 import {
   type Dot,
   emptyRecord,

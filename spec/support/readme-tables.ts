@@ -1,8 +1,8 @@
 /** The parts of docs/ that are printed from tables; `npm run readme` puts them in place. */
-import type { Command } from '../../lib/commands/command.ts';
-import type { CommandGroup } from '../../lib/commands/command-metadata.ts';
+import type { Command } from '../../lib/commands/core/command.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { errorPrefixes } from '../../lib/commands/error-prefixes.ts';
+import type { CommandGroup } from '../../lib/commands/metadata/command-metadata.ts';
+import { errorPrefixes } from '../../lib/commands/protocol/error-prefixes.ts';
 import { directives } from '../../lib/server/config/directives.ts';
 import { unkeptDirectives } from '../../lib/server/config/redis-directives.ts';
 import {

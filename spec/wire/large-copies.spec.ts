@@ -1,4 +1,4 @@
-/** Collections that are copied, or restored, and are too large for one turn (commands/filling.ts). */
+/** Collections that are copied, or restored, and are too large for one turn (commands/collections/filling.ts). */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { compareWithRedis } from '../support/beside-redis.ts';

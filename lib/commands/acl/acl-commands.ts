@@ -6,13 +6,13 @@ import { describeSelector, flagsOf } from '../../redis/acl/description.ts';
 import { joinSelectors } from '../../redis/acl/rights.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, isWord } from '../arguments.ts';
-import type { Client } from '../clients.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { wrongArgumentCount, wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
-import { denialUnder } from '../permissions.ts';
-import { defaultName, type User, type UsersFile } from '../users.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { argument, clampedInteger, isWord } from '../protocol/arguments.ts';
+import { wrongArgumentCount, wrongSubcommand } from '../protocol/errors.ts';
+import type { Client } from '../session/clients.ts';
+import { defaultName, type User, type UsersFile } from '../session/users.ts';
+import { denialUnder } from './permissions.ts';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
@@ -275,18 +275,6 @@ const subcommands: readonly Command[] = [
   helpSubcommand('server', '6.0.0'),
 ];
 
-export const aclCommands: readonly Command[] = [
-  {
-    ...own,
-    name: 'acl',
-    arity: -2,
-    flags: [],
-    summary: 'A container for Access List Control commands',
-    syntax: '',
-    subcommands,
-  },
-];
-
 // Connections end when their user is deleted, or may no longer hear what they listen to.
 
 function endConnectionsOf(call: Call, user: User): void {
@@ -319,3 +307,15 @@ function end({ session }: Call, client: Client): void {
   if (client.session === session) session.closing = true;
   else client.kill('now');
 }
+
+export const aclCommands: readonly Command[] = [
+  {
+    ...own,
+    name: 'acl',
+    arity: -2,
+    flags: [],
+    summary: 'A container for Access List Control commands',
+    syntax: '',
+    subcommands,
+  },
+];

@@ -9,11 +9,11 @@ import { after, type Later } from '../../base/later.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
-import { argument, clampedInteger } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { clusterDisabled } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
-import { isCluster } from '../settings.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { argument, clampedInteger } from '../protocol/arguments.ts';
+import { clusterDisabled } from '../protocol/errors.ts';
+import { isCluster } from '../settings/settings.ts';
 import { infoView, nodesView, shardsView, slotsView } from './cluster-views.ts';
 import { shownMap } from './shown-map.ts';
 

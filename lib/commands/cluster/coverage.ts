@@ -3,10 +3,10 @@
  * commands on keys are refused even if their own slot is available.
  */
 import type { SlotMap } from '../../model/ring/slot-map.ts';
-import type { CommandMetadata } from '../command-metadata.ts';
-import type { Session } from '../session.ts';
-import type { Settings } from '../settings.ts';
-import { isCluster } from '../settings.ts';
+import type { CommandMetadata } from '../metadata/command-metadata.ts';
+import type { Session } from '../session/session.ts';
+import type { Settings } from '../settings/settings.ts';
+import { isCluster } from '../settings/settings.ts';
 
 const down = 'CLUSTERDOWN The cluster is down';
 const readOnly = `${down} and only accepts read commands`;

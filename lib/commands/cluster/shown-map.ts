@@ -1,6 +1,6 @@
 /** The slot map with the addresses that apply to one client's connection. */
 import type { SlotMap, SlotMapMember } from '../../model/ring/slot-map.ts';
-import type { Call } from '../command.ts';
+import type { Call } from '../core/command.ts';
 
 export interface ShownMember extends SlotMapMember {
   /** Empty if none is announced. */

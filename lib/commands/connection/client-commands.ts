@@ -4,10 +4,10 @@
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { ErrorReply, noReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
-import { integer64, integerWithin, isWord } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
+import type { Call, Command } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { integer64, integerWithin, isWord } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
 import { info, kill, list } from './client-list.ts';
 import { caching, redirection, tracking, trackingInfo } from './client-tracking.ts';
 import { atAllMembers, sum } from './clients-of-ring.ts';

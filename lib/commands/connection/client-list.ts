@@ -2,12 +2,12 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import { clampedInteger, integerWithin, isWord, Options } from '../arguments.ts';
-import { clientLine } from '../client-line.ts';
-import type { Client } from '../clients.ts';
-import type { Call, Handler } from '../command.ts';
-import type { Ports } from '../ports.ts';
-import { isSubscribed } from '../session.ts';
+import { clientLine } from '../core/client-line.ts';
+import type { Call, Handler } from '../core/command.ts';
+import type { Ports } from '../core/ports.ts';
+import { clampedInteger, integerWithin, isWord, Options } from '../protocol/arguments.ts';
+import type { Client } from '../session/clients.ts';
+import { isSubscribed } from '../session/session.ts';
 import { atAllMembers, sum } from './clients-of-ring.ts';
 
 /** The other types exist and are empty. */

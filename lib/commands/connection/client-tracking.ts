@@ -6,9 +6,9 @@ import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
-import { clampedInteger, isWord, Options } from '../arguments.ts';
-import type { Call } from '../command.ts';
-import type { Caching, CachingMode } from '../session.ts';
+import type { Call } from '../core/command.ts';
+import { clampedInteger, isWord, Options } from '../protocol/arguments.ts';
+import type { Caching, CachingMode } from '../session/session.ts';
 
 interface Wanted {
   bcast: boolean;

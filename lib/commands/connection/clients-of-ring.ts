@@ -8,10 +8,10 @@ import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { decodeReply } from '../../redis/resp/reply-codec.ts';
-import type { Call, Handler } from '../command.ts';
-import { encodeBatch } from '../delegated.ts';
-import type { Ports } from '../ports.ts';
-import { isCluster } from '../settings.ts';
+import type { Call, Handler } from '../core/command.ts';
+import type { Ports } from '../core/ports.ts';
+import { encodeBatch } from '../forwarding/delegated.ts';
+import { isCluster } from '../settings/settings.ts';
 
 /** `whole`: makes one answer of those of all members, the first being that of this node. */
 export function atAllMembers(

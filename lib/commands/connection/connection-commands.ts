@@ -12,17 +12,17 @@ import {
   type Reply,
   SimpleString,
 } from '../../redis/resp/reply.ts';
-import { databaseIndex, integerWithin, isWord, Options } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
-import { noteWrongPassword } from '../denials.ts';
-import { notInCluster, wrongArgumentCount } from '../errors.ts';
-import { redisVersion } from '../redis-version.ts';
-import { takesOnlyMessages } from '../session.ts';
-import { isCluster } from '../settings.ts';
-import { unsubscribeFromAll } from '../subscribed.ts';
-import { defaultName } from '../users.ts';
+import { noteWrongPassword } from '../acl/denials.ts';
+import type { Call, Command } from '../core/command.ts';
+import { databaseIndex, integerWithin, isWord, Options } from '../protocol/arguments.ts';
+import { notInCluster, wrongArgumentCount } from '../protocol/errors.ts';
+import { redisVersion } from '../protocol/redis-version.ts';
+import { unsubscribeFromAll } from '../pubsub/subscribed.ts';
+import { takesOnlyMessages } from '../session/session.ts';
+import { defaultName } from '../session/users.ts';
+import { isCluster } from '../settings/settings.ts';
+import { leaveTransaction } from '../transactions/transactions.ts';
 import { checkClientText } from './client-commands.ts';
-import { leaveTransaction } from './transactions.ts';
 
 const wrongPassword = 'WRONGPASS invalid username-password pair or user is disabled.';
 const noPasswordConfigured =

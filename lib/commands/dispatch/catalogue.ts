@@ -1,7 +1,7 @@
 /** What rules of users may name: the commands of this server, and those of Redis that it lacks. */
 import { Catalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
-import { categoriesOf } from '../categories.ts';
-import type { Command } from '../command.ts';
+import { categoriesOf } from '../acl/categories.ts';
+import type { Command } from '../core/command.ts';
 import { commandTable } from './table.ts';
 
 /** So that the rules of a Redis are taken as they are. By their categories. */

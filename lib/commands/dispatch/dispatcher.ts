@@ -17,19 +17,21 @@ import {
   type Reply,
 } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import { ownAll } from '../arguments.ts';
-import { resetCachingAfter } from '../client-caches.ts';
+import { noteDenial } from '../acl/denials.ts';
+import { denialFor, refusalText } from '../acl/permissions.ts';
 import { Coverage } from '../cluster/coverage.ts';
-import type { Call, Command } from '../command.ts';
-import { type CommandEntry, CommandIndex } from '../command.ts';
-import type { CommandMetadata } from '../command-metadata.ts';
-import { largeRequestArguments, type Overlap } from '../command-metadata.ts';
-import { leaveTransaction } from '../connection/transactions.ts';
-import { runDelegated, sessionOfPeer } from '../delegated.ts';
-import { noteDenial } from '../denials.ts';
-import { Diagnostics } from '../diagnostics.ts';
-import type { Dispatch } from '../dispatch.ts';
-import { EditLines, editBytesMax } from '../edit-lines.ts';
+import type { Call, Command } from '../core/command.ts';
+import { type CommandEntry, CommandIndex } from '../core/command.ts';
+import type { Dispatch } from '../core/dispatch.ts';
+import type { Ports } from '../core/ports.ts';
+import { Diagnostics } from '../diagnostics/diagnostics.ts';
+import { Statistics } from '../diagnostics/statistics.ts';
+import { runDelegated, sessionOfPeer } from '../forwarding/delegated.ts';
+import type { CommandMetadata } from '../metadata/command-metadata.ts';
+import { largeRequestArguments, type Overlap } from '../metadata/command-metadata.ts';
+import { resetCachingAfter } from '../notifications/client-caches.ts';
+import { Notifier } from '../notifications/notifier.ts';
+import { ownAll } from '../protocol/arguments.ts';
 import {
   errorReply,
   noAuth,
@@ -38,18 +40,16 @@ import {
   unknownCommand,
   unknownSubcommand,
   wrongArgumentCount,
-} from '../errors.ts';
-import { FunctionCache } from '../function-cache.ts';
-import { KeysInFlight } from '../in-flight.ts';
-import { Notifier } from '../notifier.ts';
-import { Pause } from '../pause.ts';
-import { denialFor, refusalText } from '../permissions.ts';
-import type { Ports } from '../ports.ts';
-import { renamesIn } from '../renames.ts';
-import { ScriptCache } from '../script-cache.ts';
+} from '../protocol/errors.ts';
+import { FunctionCache } from '../script-cache/function-cache.ts';
+import { ScriptCache } from '../script-cache/script-cache.ts';
 import { type Measures, measure } from '../server/measures.ts';
-import { type QueuedRequest, Session, takesOnlyMessages } from '../session.ts';
-import { Statistics } from '../statistics.ts';
+import { KeysInFlight } from '../session/in-flight.ts';
+import { Pause } from '../session/pause.ts';
+import { type QueuedRequest, Session, takesOnlyMessages } from '../session/session.ts';
+import { renamesIn } from '../settings/renames.ts';
+import { EditLines, editBytesMax } from '../string/edit-lines.ts';
+import { leaveTransaction } from '../transactions/transactions.ts';
 import { commandTable } from './table.ts';
 
 /** What a client may say in RESP2 while it is subscribed. */

@@ -4,11 +4,11 @@
  */
 import type { Later } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Clients } from '../clients.ts';
-import type { CommandEntry } from '../command.ts';
-import type { Overlap } from '../command-metadata.ts';
-import type { Dispatch } from '../dispatch.ts';
-import type { Session } from '../session.ts';
+import type { CommandEntry } from '../core/command.ts';
+import type { Dispatch } from '../core/dispatch.ts';
+import type { Overlap } from '../metadata/command-metadata.ts';
+import type { Clients } from '../session/clients.ts';
+import type { Session } from '../session/session.ts';
 
 const loading = 'LOADING Redis is loading the dataset in memory';
 

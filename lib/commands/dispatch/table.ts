@@ -1,10 +1,9 @@
 /** Every command of this server, by topic. A new one is a row in its topic's array. */
 import { aclCommands } from '../acl/acl-commands.ts';
 import { clusterCommands } from '../cluster/cluster.ts';
-import type { Command } from '../command.ts';
 import { clientCommands } from '../connection/client-commands.ts';
 import { connectionCommands } from '../connection/connection-commands.ts';
-import { transactionCommands } from '../connection/transactions.ts';
+import type { Command } from '../core/command.ts';
 import { dumpCommands } from '../dump/dump-commands.ts';
 import { loadCommand } from '../dump/loading.ts';
 import { savingCommands } from '../dump/saving.ts';
@@ -14,13 +13,13 @@ import { keyCommands } from '../generic/keys.ts';
 import { geoCommands } from '../geo/geo.ts';
 import { hashCommands } from '../hash/hashes.ts';
 import { hyperloglogCommands } from '../hyperloglog/hyperloglog.ts';
-import { diagnosticCommands } from '../inspection/diagnostic-commands.ts';
 import { listCommands } from '../list/lists.ts';
 import { pubsubCommands } from '../pubsub/pubsub-commands.ts';
 import { functionCommands } from '../scripting/functions.ts';
 import { scriptCommands } from '../scripting/scripts.ts';
 import { commandCommands } from '../server/command-info.ts';
 import { configCommands } from '../server/config-commands.ts';
+import { diagnosticCommands } from '../server/diagnostic-commands.ts';
 import { serverCommands } from '../server/server-commands.ts';
 import { setCommands } from '../set/sets.ts';
 import { sortCommands } from '../sort/sort.ts';
@@ -28,6 +27,7 @@ import { sortedSetCommands } from '../sorted-set/sorted-sets.ts';
 import { streamCommands } from '../stream/streams.ts';
 import { bitmapCommands } from '../string/bits.ts';
 import { stringCommands } from '../string/strings.ts';
+import { transactionCommands } from '../transactions/transactions.ts';
 
 export const commandTable: readonly Command[] = [
   ...connectionCommands,

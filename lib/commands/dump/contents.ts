@@ -5,8 +5,8 @@ import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { type Call, wallMsOf } from '../command.ts';
-import { listPaced, mapPaced } from '../pacing.ts';
+import { listPaced, mapPaced } from '../collections/pacing.ts';
+import { type Call, wallMsOf } from '../core/command.ts';
 import { groupsOf } from '../stream/consumer-group.ts';
 import { Stream } from '../stream/stream.ts';
 import {

@@ -10,8 +10,12 @@ import type { RdbCollection, RdbValue } from '../../redis/rdb/value.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
 import { keyText } from '../../replication/transactions/unit.ts';
-import { elementsIn, lookUpAny, update } from '../access.ts';
-import { noOwnerOfAll, refuseApart } from '../apart.ts';
+import { anyElementsOf, replaceByFill, replaceElements } from '../collections/elements.ts';
+import { type Fill, fillAhead, mayFill } from '../collections/filling.ts';
+import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { elementsIn, lookUpAny, update } from '../keyspace/access.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import {
   argument,
   clampedInteger,
@@ -20,13 +24,9 @@ import {
   firstKey,
   integer64,
   Options,
-} from '../arguments.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { anyElementsOf, replaceByFill, replaceElements } from '../elements.ts';
-import { type Fill, fillAhead, mayFill } from '../filling.ts';
-import { type KeyEvent, keyEvents } from '../notifier.ts';
-import { asUnit, unitOf } from '../together.ts';
+} from '../protocol/arguments.ts';
+import { noOwnerOfAll, refuseApart } from '../transactions/apart.ts';
+import { asUnit, unitOf } from '../transactions/together.ts';
 import { contentsOf, elementsFor } from './contents.ts';
 
 const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };

@@ -2,15 +2,15 @@
 import { RedisError } from '../../base/errors.ts';
 import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { AofSupport } from '../aof-support.ts';
-import { Options } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import type { Ports } from '../ports.ts';
-import { quoted } from '../shown-requests.ts';
-import { beside, unseen } from '../unseen.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import type { Ports } from '../core/ports.ts';
+import { quoted } from '../diagnostics/shown-requests.ts';
+import { Options } from '../protocol/arguments.ts';
 import { replayAof } from './aof-replay.ts';
+import type { AofSupport } from './aof-support.ts';
 import { LoadError, readSource, type SourcePart } from './source-reader.ts';
 import { type SourceChoice, selectSource } from './source-selection.ts';
+import { beside, unseen } from './unseen.ts';
 
 /** How many unsupported keys an error names, and how much of each name it shows. */
 const namedKeysMax = 20;

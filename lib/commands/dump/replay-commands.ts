@@ -11,12 +11,12 @@ import { valueOfScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
-import { lookUp, update } from '../access.ts';
-import { argument, clampedInteger, integer64, integerWithin } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { countedKeys } from '../command-metadata.ts';
-import { anyElementsOf, replaceElements, together } from '../elements.ts';
-import { readEach } from '../fan-out.ts';
+import { anyElementsOf, replaceElements, together } from '../collections/elements.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { lookUp, update } from '../keyspace/access.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { countedKeys } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, integer64, integerWithin } from '../protocol/arguments.ts';
 import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
 
 export function addNewerCommands(table: ReplayTable): void {

@@ -7,9 +7,9 @@ import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, firstKey, integerWithin } from '../arguments.ts';
-import type { Handler } from '../command.ts';
-import { elementsAt, together } from '../elements.ts';
+import { elementsAt, together } from '../collections/elements.ts';
+import type { Handler } from '../core/command.ts';
+import { argument, firstKey, integerWithin } from '../protocol/arguments.ts';
 import { type Args, keyword, type ReplayTable } from './replay-table.ts';
 
 interface FieldRequest {

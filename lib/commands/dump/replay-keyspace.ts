@@ -16,8 +16,8 @@ import { dumped, isDump, restored } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, expiryForms } from '../arguments.ts';
-import type { Ports } from '../ports.ts';
+import type { Ports } from '../core/ports.ts';
+import { argument, clampedInteger, expiryForms } from '../protocol/arguments.ts';
 import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
 
 /** Longer than any replay takes. */

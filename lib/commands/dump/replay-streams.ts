@@ -3,9 +3,15 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { releasedConsumer } from '../../redis/rdb/value.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, firstKey, integerWithin, Options } from '../arguments.ts';
-import type { Handler } from '../command.ts';
-import { together } from '../elements.ts';
+import { together } from '../collections/elements.ts';
+import type { Handler } from '../core/command.ts';
+import {
+  argument,
+  clampedInteger,
+  firstKey,
+  integerWithin,
+  Options,
+} from '../protocol/arguments.ts';
 import { type ConsumerGroup, groupOf, groupsOf, neededGroup } from '../stream/consumer-group.ts';
 import { asTheyAre, changesStream, nameAt, readIds, streamAt } from '../stream/on-stream.ts';
 import type { Stream } from '../stream/stream.ts';

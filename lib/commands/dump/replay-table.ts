@@ -1,7 +1,7 @@
 /** Builds the command table of the scratch node from this server's own. */
 import { assert } from '../../base/assert.ts';
-import type { Command, Handler } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
 
 export type Args = readonly Buffer[];
 

@@ -9,10 +9,10 @@ import { nextTurn } from '../../base/runtime/in-turns.ts';
 import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
-import { Options } from '../arguments.ts';
-import type { Call, Command, CommandEntry, Handler } from '../command.ts';
-import { seconds } from '../saves.ts';
-import { beside, unseen } from '../unseen.ts';
+import type { Call, Command, CommandEntry, Handler } from '../core/command.ts';
+import { seconds } from '../dump-files/saves.ts';
+import { Options } from '../protocol/arguments.ts';
+import { beside, unseen } from './unseen.ts';
 
 /** So many keys are read together: as many as take so much, if they are like those before. */
 const togetherMax = 100;

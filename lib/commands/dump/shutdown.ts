@@ -5,8 +5,8 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
 import { noReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import { Options } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
+import type { Call, Command } from '../core/command.ts';
+import { Options } from '../protocol/arguments.ts';
 import { saveAndLog } from './saving.ts';
 
 function shutdown(call: Call, args: readonly Buffer[]): Later<Reply> {

@@ -8,10 +8,10 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { createdAtMs, isOwnFile } from '../../redis/rdb/dump-file.ts';
 import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
-import type { AofSupport } from '../aof-support.ts';
-import { scratchDirectory } from '../aof-support.ts';
-import type { Ports } from '../ports.ts';
+import type { Ports } from '../core/ports.ts';
 import { parseManifest } from './aof-manifest.ts';
+import type { AofSupport } from './aof-support.ts';
+import { scratchDirectory } from './aof-support.ts';
 import { fileError, LoadError, readSource, type Source } from './source-reader.ts';
 
 export type SourceChoice = Source['format'] | 'newest' | { readonly path: string };

@@ -13,11 +13,11 @@ import {
   nothingSeen,
 } from '../../model/causal/version-vector.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import { argument, Options } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { secondArgument } from '../command-metadata.ts';
-import { helpSubcommand } from '../help.ts';
-import { SeenContexts } from '../seen-contexts.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { secondArgument } from '../metadata/command-metadata.ts';
+import { argument, Options } from '../protocol/arguments.ts';
+import { SeenContexts } from '../session/seen-contexts.ts';
 
 const otherKeys = 'BADCONTEXT the contexts are of different keys';
 

@@ -3,10 +3,10 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import { argument, isWord } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { secondArgument } from '../command-metadata.ts';
-import { helpSubcommand } from '../help.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { secondArgument } from '../metadata/command-metadata.ts';
+import { argument, isWord } from '../protocol/arguments.ts';
 
 const status: Handler = ({ ports }) => {
   const { version, transition, members } = ports.cluster.ring();

@@ -14,7 +14,11 @@ import type {
   ReadOptions,
 } from '../../replication/coordinator/common/coordinator.ts';
 import { noSiblings } from '../../replication/coordinator/common/update-core.ts';
-import { isCollection } from '../access.ts';
+import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { isCollection } from '../keyspace/access.ts';
+import { put } from '../keyspace/tracked.ts';
+import type { AccessPath } from '../metadata/command-metadata.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryOption,
@@ -22,12 +26,8 @@ import {
   integerWithin,
   isWord,
   Options,
-} from '../arguments.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import type { AccessPath } from '../command-metadata.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { put } from '../tracked.ts';
-import { version } from '../versions.ts';
+} from '../protocol/arguments.ts';
+import { version } from '../transactions/versions.ts';
 import { contextCommand } from './dyn-context.ts';
 import { explainElement, getElement, namesElement } from './dyn-element.ts';
 import { ringCommand } from './dyn-ring.ts';

@@ -1,17 +1,17 @@
-/** Collections under another name. Large ones are copied ahead (commands/filling.ts). */
+/** Collections under another name. Large ones are copied ahead (commands/collections/filling.ts). */
 import { after, type Later } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type Key, keyText } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { refuseApart } from '../apart.ts';
-import type { Call } from '../command.ts';
-import { copyNow } from '../elements.ts';
-import { mayFill, storeAhead } from '../filling.ts';
-import { noteWrite, notify } from '../key-notes.ts';
-import { type KeyEvent, keyEvents } from '../notifier.ts';
-import { unitOf } from '../together.ts';
+import { copyNow } from '../collections/elements.ts';
+import { mayFill, storeAhead } from '../collections/filling.ts';
+import type { Call } from '../core/command.ts';
+import { noteWrite, notify } from '../keyspace/key-notes.ts';
+import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
+import { refuseApart } from '../transactions/apart.ts';
+import { unitOf } from '../transactions/together.ts';
 
 const apart =
   'CROSSSLOT no node owns both keys: a hash, set, sorted set, list or stream can be renamed or ' +

@@ -6,7 +6,7 @@ import { fromMapKey } from '../../base/bytes.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { Settings } from '../settings.ts';
+import type { Settings } from '../settings/settings.ts';
 
 /** Looks at no more elements than a compact encoding may have. */
 export function encodingOf(elements: KeyElements, settings: Settings): string {

@@ -4,16 +4,16 @@
  */
 import { after, shaped } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
-import { lookUpAny, update } from '../access.ts';
+import { type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { lookUpAny, update } from '../keyspace/access.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryForm,
   expiryForms,
   expiryInstantOrPast,
   Options,
-} from '../arguments.ts';
-import { type Command, type Handler, wallMsOf } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
+} from '../protocol/arguments.ts';
 
 /** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT. */
 function expireBy(form: ExpiryForm, command: string): Handler {

@@ -10,12 +10,12 @@ import { visible } from '../../model/causal/visible.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { glance, isCollection } from '../access.ts';
-import { argument, clampedInteger, Options, ownAll } from '../arguments.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import { secondArgument } from '../command-metadata.ts';
-import { anyElementsOf, together } from '../elements.ts';
-import { helpSubcommand } from '../help.ts';
+import { anyElementsOf, together } from '../collections/elements.ts';
+import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { glance, isCollection } from '../keyspace/access.ts';
+import { secondArgument } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, Options, ownAll } from '../protocol/arguments.ts';
 import { encodingOf } from './encodings.ts';
 
 /** Up to this length Redis calls the encoding `embstr`. */

@@ -2,11 +2,11 @@
 import { after } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
-import { lookUpAny, remove } from '../access.ts';
-import { argument } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { everyArgument, firstArgument } from '../command-metadata.ts';
-import { readEach, writeEach } from '../fan-out.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { lookUpAny, remove } from '../keyspace/access.ts';
+import { readEach, writeEach } from '../keyspace/fan-out.ts';
+import { everyArgument, firstArgument } from '../metadata/command-metadata.ts';
+import { argument } from '../protocol/arguments.ts';
 import { expiryCommands } from './expiry.ts';
 import { inspectionCommands } from './inspection.ts';
 import { renameCommands } from './rename.ts';

@@ -12,9 +12,9 @@ import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { type Page, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
 import { positionStep } from '../../storage/engine/keys.ts';
-import { argument, clampedInteger, Options, scanCursor } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { readEach } from '../fan-out.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { argument, clampedInteger, Options, scanCursor } from '../protocol/arguments.ts';
 import { typeNameOf } from './types.ts';
 
 const pageKeysDefault = 10;

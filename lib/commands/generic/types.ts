@@ -2,7 +2,7 @@
 
 import type { Visible } from '../../model/strings/update.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { elementsIn } from '../access.ts';
+import { elementsIn } from '../keyspace/access.ts';
 
 const collectionTypes: { readonly [kind in ElementKind]: string } = {
   hash: 'hash',

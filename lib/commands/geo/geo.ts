@@ -4,10 +4,6 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, leadingFlags } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import type { KeyWord } from '../command-metadata.ts';
-import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   changed,
   elementsToChange,
@@ -16,8 +12,12 @@ import {
   type OnElements,
   onFirstKey,
   reads,
-} from '../elements.ts';
-import { sortedSetEvent } from '../notifier.ts';
+} from '../collections/elements.ts';
+import type { Command, Handler } from '../core/command.ts';
+import type { KeyWord } from '../metadata/command-metadata.ts';
+import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, leadingFlags } from '../protocol/arguments.ts';
 import { type Position, positionOfScore, scoreOfPosition, standardText } from './cells.ts';
 import { readPosition, readUnit } from './request.ts';
 import { distanceReply, georadius, geosearch, geosearchstore, positionReply } from './search.ts';

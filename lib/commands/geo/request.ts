@@ -7,7 +7,7 @@ import { fixed } from '../../base/double-text.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { clampedInteger, double, isWord, Options } from '../arguments.ts';
+import { clampedInteger, double, isWord, Options } from '../protocol/arguments.ts';
 import { limits, type Position, positionOfScore } from './cells.ts';
 import type { Shape } from './shapes.ts';
 

@@ -9,13 +9,13 @@ import { longMin } from '../../base/long-turns.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, firstTwoKeys } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import type { KeyWord } from '../command-metadata.ts';
-import { targetKeys } from '../command-metadata.ts';
-import { elementsToRead, onFirstKey, storeElements, together } from '../elements.ts';
-import { sortedSetEvent } from '../notifier.ts';
-import { mapPaced, sortedPaced } from '../pacing.ts';
+import { elementsToRead, onFirstKey, storeElements, together } from '../collections/elements.ts';
+import { mapPaced, sortedPaced } from '../collections/pacing.ts';
+import type { Call, Handler } from '../core/command.ts';
+import type { KeyWord } from '../metadata/command-metadata.ts';
+import { targetKeys } from '../metadata/command-metadata.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, firstTwoKeys } from '../protocol/arguments.ts';
 import { type Position, positionOfScore, scoresIn } from './cells.ts';
 import {
   centreAt,

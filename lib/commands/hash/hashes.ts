@@ -12,9 +12,6 @@ import {
 } from '../../model/strings/long-double.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, integer64 } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOfNames,
@@ -27,11 +24,14 @@ import {
   scans,
   writes,
   writesByName,
-} from '../elements.ts';
-import { wrongArgumentCount } from '../errors.ts';
-import { hashEvent } from '../notifier.ts';
-import { mapPaced } from '../pacing.ts';
-import { checkPick, pick, pickRepeating } from '../picks.ts';
+} from '../collections/elements.ts';
+import { mapPaced } from '../collections/pacing.ts';
+import { checkPick, pick, pickRepeating } from '../collections/picks.ts';
+import type { Call, Command } from '../core/command.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { hashEvent } from '../notifications/notifier.ts';
+import { argument, integer64 } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
 
 /** Up to so many fields HSCAN answers all: the default of Redis' `hash-max-listpack-entries`. */
 const shortFieldsMax = 512;

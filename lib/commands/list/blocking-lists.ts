@@ -1,18 +1,18 @@
 /** The blocking commands on lists: they wait until a list has an item. */
 import { nullArray } from '../../redis/resp/reply.ts';
-import { elementsIn, glance } from '../access.ts';
-import { argument, firstKey } from '../arguments.ts';
 import {
   blocking,
   type EndOfWait,
   popsFromCountedKeys,
   popsFromKeys,
   timeoutAtEnd,
-} from '../blocking.ts';
-import type { Command, Handler } from '../command.ts';
-import { allButLast, firstTwoArguments } from '../command-metadata.ts';
-import { bulksOf, checked } from '../elements.ts';
-import { popRequest } from '../pop-request.ts';
+} from '../collections/blocking.ts';
+import { bulksOf, checked } from '../collections/elements.ts';
+import { popRequest } from '../collections/pop-request.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { elementsIn, glance } from '../keyspace/access.ts';
+import { allButLast, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { argument, firstKey } from '../protocol/arguments.ts';
 import { type End, endOf, ends, popFirst } from './items.ts';
 import { type EndsOf, moves } from './moving.ts';
 

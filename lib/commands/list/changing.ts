@@ -9,11 +9,11 @@ import {
 } from '../../model/collections/positions.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, clampedInteger, isWord } from '../arguments.ts';
-import { type Call, wallMsOf } from '../command.ts';
-import { changed, type OnElements } from '../elements.ts';
-import { listEvent } from '../notifier.ts';
-import { slicePaced } from '../pacing.ts';
+import { changed, type OnElements } from '../collections/elements.ts';
+import { slicePaced } from '../collections/pacing.ts';
+import { type Call, wallMsOf } from '../core/command.ts';
+import { listEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger, isWord } from '../protocol/arguments.ts';
 import { remove } from './items.ts';
 import { itemAt, ranksOf } from './reading.ts';
 

@@ -7,11 +7,11 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { positionAfter, positionBefore } from '../../model/collections/positions.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { isWord } from '../arguments.ts';
-import { type Call, wallMsOf } from '../command.ts';
-import { changed, elementsToChange } from '../elements.ts';
-import { listEvent } from '../notifier.ts';
-import type { PopRequest } from '../pop-request.ts';
+import { changed, elementsToChange } from '../collections/elements.ts';
+import type { PopRequest } from '../collections/pop-request.ts';
+import { type Call, wallMsOf } from '../core/command.ts';
+import { listEvent } from '../notifications/notifier.ts';
+import { isWord } from '../protocol/arguments.ts';
 
 export const ends = ['left', 'right'] as const;
 export type End = (typeof ends)[number];

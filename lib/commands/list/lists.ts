@@ -2,9 +2,6 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, integerWithin } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOf,
@@ -13,10 +10,13 @@ import {
   type OnElements,
   reads,
   writes,
-} from '../elements.ts';
-import { wrongArgumentCount } from '../errors.ts';
-import { aloneOfCounted, popsFromFirst } from '../key-by-key.ts';
-import { popRequest } from '../pop-request.ts';
+} from '../collections/elements.ts';
+import { aloneOfCounted, popsFromFirst } from '../collections/key-by-key.ts';
+import { popRequest } from '../collections/pop-request.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, integerWithin } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
 import { blockingListCommands } from './blocking-lists.ts';
 import { goesBefore, linsert, lrem, lset, ltrim } from './changing.ts';
 import { type End, endOf, ends, pop, popFirst, push } from './items.ts';

@@ -6,11 +6,11 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
-import { argument, firstTwoKeys } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { sessionOfPeer } from '../delegated.ts';
-import { bulkOf, reads, together, writes } from '../elements.ts';
-import type { Session } from '../session.ts';
+import { bulkOf, reads, together, writes } from '../collections/elements.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { sessionOfPeer } from '../forwarding/delegated.ts';
+import { argument, firstTwoKeys } from '../protocol/arguments.ts';
+import type { Session } from '../session/session.ts';
 import { type End, move, pop, push } from './items.ts';
 
 export type EndsOf = (args: readonly Buffer[]) => readonly [from: End, to: End];

@@ -2,9 +2,9 @@
 import { mapKey } from '../../base/bytes.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
-import { bulkOf, type OnElements } from '../elements.ts';
-import { mapPaced, slicePaced } from '../pacing.ts';
+import { bulkOf, type OnElements } from '../collections/elements.ts';
+import { mapPaced, slicePaced } from '../collections/pacing.ts';
+import { argument, clampedInteger, integerWithin, Options } from '../protocol/arguments.ts';
 
 const rankMax = Number.MAX_SAFE_INTEGER;
 

@@ -8,11 +8,11 @@ import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import type { ClientKind } from '../../cluster/pubsub/channels.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { argument } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
-import { isCluster } from '../settings.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { argument } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
+import { isCluster } from '../settings/settings.ts';
 import { subscribeTo, unsubscribeFrom } from './subscribing.ts';
 
 /** In a unit of work the message leaves when its writes are there to be read. */

@@ -8,9 +8,9 @@ import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import type { ClientKind, ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
 import { PushReply, Replies, type Reply } from '../../redis/resp/reply.ts';
-import type { Handler } from '../command.ts';
-import type { Session } from '../session.ts';
-import { subscriptionsOf, unsubscribe } from '../subscribed.ts';
+import type { Handler } from '../core/command.ts';
+import type { Session } from '../session/session.ts';
+import { subscriptionsOf, unsubscribe } from './subscribed.ts';
 
 const verbs: { readonly [kind in ClientKind]: readonly [on: string, off: string] } = {
   channel: ['subscribe', 'unsubscribe'],

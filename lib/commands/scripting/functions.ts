@@ -4,13 +4,12 @@ import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { after, type Later } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
-import { noOwnerOfAll, refusingApart } from '../apart.ts';
-import { argument, isWord, Options } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { type KnownLibrary, libraryWith } from '../function-cache.ts';
-import { helpSubcommand } from '../help.ts';
-import { inLine } from '../script-line.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { argument, isWord, Options } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
+import { type KnownLibrary, libraryWith } from '../script-cache/function-cache.ts';
+import { noOwnerOfAll, refusingApart } from '../transactions/apart.ts';
 import {
   isTold,
   librariesOf,
@@ -23,6 +22,7 @@ import {
 } from './libraries.ts';
 import { dumpLibraries, restoreLibraries } from './library-dumps.ts';
 import { kill, runScript, scriptArguments } from './run-script.ts';
+import { inLine } from './script-line.ts';
 
 function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const options = new Options(args, 2);

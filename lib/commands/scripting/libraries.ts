@@ -2,9 +2,14 @@
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call } from '../command.ts';
-import { compiled, functionsDb, type KnownLibrary, type Libraries } from '../function-cache.ts';
-import { isCluster } from '../settings.ts';
+import type { Call } from '../core/command.ts';
+import {
+  compiled,
+  functionsDb,
+  type KnownLibrary,
+  type Libraries,
+} from '../script-cache/function-cache.ts';
+import { isCluster } from '../settings/settings.ts';
 
 /** Reading and changing them takes several turns, so they are no part of a unit of work. */
 function storeOf({ unit, coordinator, ports }: Call): Coordinator {

@@ -5,10 +5,10 @@ import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { dumpedLibraries, isDump, restoredLibraries } from '../../redis/rdb/dump.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { argument, isWord } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { wrongSubcommand } from '../errors.ts';
-import type { KnownLibrary, Libraries } from '../function-cache.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { argument, isWord } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
+import type { KnownLibrary, Libraries } from '../script-cache/function-cache.ts';
 import {
   isTold,
   librariesOf,

@@ -20,16 +20,16 @@ import {
   Verbatim,
 } from '../../redis/resp/reply.ts';
 import { notHere } from '../../replication/transactions/unit.ts';
-import { argument, clampedInteger } from '../arguments.ts';
-import type { CommandEntry } from '../command.ts';
-import { type Call, drawn, type Handler } from '../command.ts';
-import { noteDenial } from '../denials.ts';
-import { denialFor, refusalInScript } from '../permissions.ts';
-import type { Ports } from '../ports.ts';
-import type { SeenContexts } from '../seen-contexts.ts';
-import { Session } from '../session.ts';
-import { isCluster } from '../settings.ts';
-import { runInside, unitOf, within } from '../together.ts';
+import { noteDenial } from '../acl/denials.ts';
+import { denialFor, refusalInScript } from '../acl/permissions.ts';
+import type { CommandEntry } from '../core/command.ts';
+import { type Call, drawn, type Handler } from '../core/command.ts';
+import type { Ports } from '../core/ports.ts';
+import { argument, clampedInteger } from '../protocol/arguments.ts';
+import type { SeenContexts } from '../session/seen-contexts.ts';
+import { Session } from '../session/session.ts';
+import { isCluster } from '../settings/settings.ts';
+import { runInside, unitOf, within } from '../transactions/together.ts';
 
 /** What is run: a script of EVAL, or a function of a library. */
 interface Runnable {

@@ -5,14 +5,14 @@ import { after, type Later } from '../../base/later.ts';
 import type { Script } from '../../redis/lua/host.ts';
 import { sha1 as sha1Of } from '../../redis/lua/sha1.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { noOwnerOfAll, refusingApart } from '../apart.ts';
-import { argument, isWord } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { helpSubcommand } from '../help.ts';
-import type { KnownScript } from '../script-cache.ts';
-import { inLine } from '../script-line.ts';
-import { unitOf } from '../together.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { argument, isWord } from '../protocol/arguments.ts';
+import type { KnownScript } from '../script-cache/script-cache.ts';
+import { noOwnerOfAll, refusingApart } from '../transactions/apart.ts';
+import { unitOf } from '../transactions/together.ts';
 import { kill, runScript, scriptArguments } from './run-script.ts';
+import { inLine } from './script-line.ts';
 
 const noScript = 'NOSCRIPT No matching script. Please use EVAL.';
 

@@ -6,14 +6,14 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { MapReply, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
-import { isWord } from '../arguments.ts';
-import { categoriesOf } from '../categories.ts';
-import type { Call, Command, CommandEntry } from '../command.ts';
-import { commandTips, complexities } from '../command-facts.ts';
-import type { KeyPositions, KeyWord } from '../command-metadata.ts';
-import { countedKeys } from '../command-metadata.ts';
-import { helpSubcommand } from '../help.ts';
-import { accessesOf, accessTo, replaces } from '../key-access.ts';
+import { categoriesOf } from '../acl/categories.ts';
+import { accessesOf, accessTo, replaces } from '../acl/key-access.ts';
+import type { Call, Command, CommandEntry } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { commandTips, complexities } from '../metadata/command-facts.ts';
+import type { KeyPositions, KeyWord } from '../metadata/command-metadata.ts';
+import { countedKeys } from '../metadata/command-metadata.ts';
+import { isWord } from '../protocol/arguments.ts';
 import { parseSyntax, type SyntaxArgument } from './syntax.ts';
 
 /** Ten fields: name, arity, flags, first, last, step, categories, tips, key specs, subcommands. */
@@ -253,19 +253,6 @@ const subcommands: readonly Command[] = [
   helpSubcommand('server', '5.0.0'),
 ];
 
-export const commandCommands: readonly Command[] = [
-  {
-    ...common,
-    name: 'command',
-    arity: -1,
-    since: '2.8.13',
-    summary: 'Get array of command details',
-    syntax: '',
-    subcommands,
-    handler: ({ commands }) => commands.entries.map(infoOf),
-  },
-];
-
 // COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a request, and what it does with them.
 
 /** Throws what Redis answers if there are none. */
@@ -304,3 +291,16 @@ function getKeysAndFlags({ commands }: Call, args: readonly Buffer[]): Reply {
     return [key, new SetReply(access.map((flag) => new SimpleString(flag)))];
   });
 }
+
+export const commandCommands: readonly Command[] = [
+  {
+    ...common,
+    name: 'command',
+    arity: -1,
+    since: '2.8.13',
+    summary: 'Get array of command details',
+    syntax: '',
+    subcommands,
+    handler: ({ commands }) => commands.entries.map(infoOf),
+  },
+];

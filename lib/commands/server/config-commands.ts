@@ -4,8 +4,8 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command } from '../command.ts';
-import { helpSubcommand } from '../help.ts';
+import type { Call, Command } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
 import { isEnabledFor } from './protected-actions.ts';
 
 function get({ ports }: Call, args: readonly Buffer[]): Reply {

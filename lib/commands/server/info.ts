@@ -7,10 +7,10 @@
 import { after, type Later } from '../../base/later.ts';
 import { humanSize } from '../../base/units.ts';
 import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { Call } from '../command.ts';
-import type { InfoFields } from '../ports.ts';
-import { redisVersion } from '../redis-version.ts';
-import { isCluster } from '../settings.ts';
+import type { Call } from '../core/command.ts';
+import type { InfoFields } from '../core/ports.ts';
+import { redisVersion } from '../protocol/redis-version.ts';
+import { isCluster } from '../settings/settings.ts';
 
 interface Section {
   readonly title: string;

@@ -1,6 +1,6 @@
 /** The command layer's contribution to `/metrics`. */
-import type { Call } from '../command.ts';
-import type { CommandCounters } from '../statistics.ts';
+import type { Call } from '../core/command.ts';
+import type { CommandCounters } from '../diagnostics/statistics.ts';
 import { countKeys, type KeyCounts, localFields } from './info.ts';
 
 export interface Measures {

@@ -1,5 +1,5 @@
 /** Evaluates the `enable-*` directives, whose values are `yes`, `no` and `local`. */
-import type { Call } from '../command.ts';
+import type { Call } from '../core/command.ts';
 
 /** Matches loopback addresses and Unix sockets, which are listed with port 0. */
 const localAddress = /^(127\.|::1:|\[::1\]:|\[?::ffff:127\.|\/.*:0$)/;

@@ -2,10 +2,10 @@
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later } from '../../base/later.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
-import { isWord } from '../arguments.ts';
-import { type Call, type Command, drawn } from '../command.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
+import { type Call, type Command, drawn } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { isWord } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
 import { info } from './info.ts';
 import { isEnabledFor } from './protected-actions.ts';
 import { waitCommand } from './wait.ts';

@@ -9,8 +9,8 @@
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
+import type { Call, Command } from '../core/command.ts';
+import { argument, clampedInteger } from '../protocol/arguments.ts';
 
 /** The pauses before the members are asked again grow, since an owner may be away for long. */
 const firstStepMs = 25;

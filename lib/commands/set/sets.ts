@@ -3,9 +3,6 @@ import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, clampedInteger, firstTwoKeys, integer64 } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
 import {
   bulkOf,
   bulksOfNames,
@@ -20,9 +17,12 @@ import {
   together,
   writes,
   writesByName,
-} from '../elements.ts';
-import { setEvent } from '../notifier.ts';
-import { checkPick, pick, pickDistinct, pickRepeating } from '../picks.ts';
+} from '../collections/elements.ts';
+import { checkPick, pick, pickDistinct, pickRepeating } from '../collections/picks.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { setEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger, firstTwoKeys, integer64 } from '../protocol/arguments.ts';
 import { algebraCommands } from './algebra.ts';
 import { isSorted, membersOf } from './members.ts';
 

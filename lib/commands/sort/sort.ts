@@ -10,16 +10,16 @@ import type { Element } from '../../model/collections/ordering.ts';
 import { itemsFrom } from '../../model/collections/positions.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { elementsIn, lookUpAny } from '../access.ts';
-import { argument, clampedInteger, double, firstKey, Options } from '../arguments.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import { firstArgument, targetKeys } from '../command-metadata.ts';
-import { anyElementsOf, bulkOf, countLook, storeElements } from '../elements.ts';
-import { listEvent } from '../notifier.ts';
-import { listPaced, mapPaced, sortedPaced } from '../pacing.ts';
+import { anyElementsOf, bulkOf, countLook, storeElements } from '../collections/elements.ts';
+import { listPaced, mapPaced, sortedPaced } from '../collections/pacing.ts';
+import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { elementsIn, lookUpAny } from '../keyspace/access.ts';
+import { firstArgument, targetKeys } from '../metadata/command-metadata.ts';
+import { listEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger, double, firstKey, Options } from '../protocol/arguments.ts';
 import { membersOf } from '../set/members.ts';
-import { isCluster } from '../settings.ts';
-import { onlyAsUnit } from '../together.ts';
+import { isCluster } from '../settings/settings.ts';
+import { onlyAsUnit } from '../transactions/together.ts';
 
 const noScore = "ERR One or more scores can't be converted into double";
 
@@ -248,6 +248,30 @@ const onKey = { group: 'generic', keys: firstArgument } as const;
 const syntax =
   'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 
+// Keys that SORT finds by its elements: `weight_*`, `user_*->age`, or `#` for the element.
+
+interface Pattern {
+  readonly text: string;
+  /** undefined: the whole key is meant. */
+  readonly field: string | undefined;
+}
+
+/** Patterns and elements are bytes as text (`mapKey`). */
+function patternOf(text: string): Pattern {
+  const star = text.indexOf('*');
+  const arrow = star < 0 ? -1 : text.indexOf('->', star + 1);
+  const hasField = arrow >= 0 && arrow + 2 < text.length;
+  return hasField
+    ? { text: text.slice(0, arrow), field: text.slice(arrow + 2) }
+    : { text, field: undefined };
+}
+
+/** undefined: the pattern has no place for an element, and names nothing. */
+function keyFor({ text }: Pattern, element: string): string | undefined {
+  const star = text.indexOf('*');
+  return star < 0 ? undefined : text.slice(0, star) + element + text.slice(star + 1);
+}
+
 export const sortCommands: readonly Command[] = [
   {
     ...onKey,
@@ -275,27 +299,3 @@ export const sortCommands: readonly Command[] = [
     handler: onlyAsUnit(sortBy(false), firstKey),
   },
 ];
-
-// Keys that SORT finds by its elements: `weight_*`, `user_*->age`, or `#` for the element.
-
-interface Pattern {
-  readonly text: string;
-  /** undefined: the whole key is meant. */
-  readonly field: string | undefined;
-}
-
-/** Patterns and elements are bytes as text (`mapKey`). */
-function patternOf(text: string): Pattern {
-  const star = text.indexOf('*');
-  const arrow = star < 0 ? -1 : text.indexOf('->', star + 1);
-  const hasField = arrow >= 0 && arrow + 2 < text.length;
-  return hasField
-    ? { text: text.slice(0, arrow), field: text.slice(arrow + 2) }
-    : { text, field: undefined };
-}
-
-/** undefined: the pattern has no place for an element, and names nothing. */
-function keyFor({ text }: Pattern, element: string): string | undefined {
-  const star = text.indexOf('*');
-  return star < 0 ? undefined : text.slice(0, star) + element + text.slice(star + 1);
-}

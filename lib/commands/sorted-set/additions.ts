@@ -4,10 +4,10 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, double, leadingFlags } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { changed, elementsToChange } from '../elements.ts';
-import { sortedSetEvent } from '../notifier.ts';
+import { changed, elementsToChange } from '../collections/elements.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, double, leadingFlags } from '../protocol/arguments.ts';
 
 const flagNames = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
 type Flags = ReadonlySet<(typeof flagNames)[number]>;

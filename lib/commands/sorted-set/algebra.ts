@@ -9,20 +9,20 @@ import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { elementKinds } from '../../storage/engine/element-keys.ts';
-import { isCollection } from '../access.ts';
-import { argument, clampedInteger, double, integerWithin, Options } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { countedKeys } from '../command-metadata.ts';
-import { elementsToRead, storeElements, together } from '../elements.ts';
+import { elementsToRead, storeElements, together } from '../collections/elements.ts';
 import {
   type Algebra,
   difference as differenceOfSets,
   gathered,
   type Members,
-} from '../gathering.ts';
-import { type Made, storesGathered } from '../key-by-key.ts';
-import { sortedSetEvent } from '../notifier.ts';
-import { mapPaced, sortedPaced } from '../pacing.ts';
+} from '../collections/gathering.ts';
+import { type Made, storesGathered } from '../collections/key-by-key.ts';
+import { mapPaced, sortedPaced } from '../collections/pacing.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { isCollection } from '../keyspace/access.ts';
+import { countedKeys } from '../metadata/command-metadata.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger, double, integerWithin, Options } from '../protocol/arguments.ts';
 import { type Member, membersReply } from './replies.ts';
 
 interface Source {

@@ -1,10 +1,10 @@
 /** The blocking commands on sorted sets: they wait until a sorted set has a member. */
 import { nullArray } from '../../redis/resp/reply.ts';
-import { popsFromCountedKeys, popsFromKeys } from '../blocking.ts';
-import type { Command, Handler } from '../command.ts';
-import { allButLast } from '../command-metadata.ts';
-import { checked } from '../elements.ts';
-import { popRequest } from '../pop-request.ts';
+import { popsFromCountedKeys, popsFromKeys } from '../collections/blocking.ts';
+import { checked } from '../collections/elements.ts';
+import { popRequest } from '../collections/pop-request.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { allButLast } from '../metadata/command-metadata.ts';
 import { type PopEnd, popEnds, popFirst, popFrom } from './pops.ts';
 import { memberWithScore } from './replies.ts';
 

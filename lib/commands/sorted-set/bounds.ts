@@ -8,7 +8,7 @@ import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { Ranked } from '../../model/collections/ranked.ts';
 import { valueOfScore } from '../../model/collections/scores.ts';
-import { clampedInteger } from '../arguments.ts';
+import { clampedInteger } from '../protocol/arguments.ts';
 
 /** From one rank up to, not including, another; empty if that is not higher. */
 export type Span = readonly [from: number, to: number];

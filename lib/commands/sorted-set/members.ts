@@ -3,11 +3,11 @@ import { mapKey } from '../../base/bytes.ts';
 import { doubleText } from '../../base/double-text.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger } from '../arguments.ts';
-import type { Handler } from '../command.ts';
-import { bulkOf, changed, namesFrom, type OnElements, scans } from '../elements.ts';
-import { sortedSetEvent } from '../notifier.ts';
-import { pick, pickRepeating } from '../picks.ts';
+import { bulkOf, changed, namesFrom, type OnElements, scans } from '../collections/elements.ts';
+import { pick, pickRepeating } from '../collections/picks.ts';
+import type { Handler } from '../core/command.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger } from '../protocol/arguments.ts';
 import { membersReply, scoreReply } from './replies.ts';
 
 /** Up to so many members Redis answers ZSCAN with all of them. */

@@ -2,8 +2,6 @@
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { argument, clampedInteger, firstTwoKeys, Options } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
 import {
   changed,
   elementsToChange,
@@ -11,9 +9,11 @@ import {
   onFirstKey,
   storeElements,
   together,
-} from '../elements.ts';
-import { sortedSetEvent } from '../notifier.ts';
-import { mapPaced, slicePaced } from '../pacing.ts';
+} from '../collections/elements.ts';
+import { mapPaced, slicePaced } from '../collections/pacing.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { sortedSetEvent } from '../notifications/notifier.ts';
+import { argument, clampedInteger, firstTwoKeys, Options } from '../protocol/arguments.ts';
 import { type Range, type RangeKind, rangeKinds } from './bounds.ts';
 import { takeOut } from './pops.ts';
 import { membersReply } from './replies.ts';

@@ -2,8 +2,8 @@
 import type { Element } from '../../model/collections/ordering.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Call } from '../command.ts';
-import { mapPaced } from '../pacing.ts';
+import { mapPaced } from '../collections/pacing.ts';
+import type { Call } from '../core/command.ts';
 
 /** A member; its value is its score. */
 export type Member = Pick<Element, 'name' | 'value'>;

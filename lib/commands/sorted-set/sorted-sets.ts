@@ -2,10 +2,11 @@
  * Sorted sets: the members of a key are the names of its elements, and their scores the values
  * (`model/collections/scores.ts`), so that the order of the values is that of the set.
  */
-import type { Command } from '../command.ts';
-import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
-import { byName, checked, reads, readsByName, writes } from '../elements.ts';
-import { checkPick } from '../picks.ts';
+
+import { byName, checked, reads, readsByName, writes } from '../collections/elements.ts';
+import { checkPick } from '../collections/picks.ts';
+import type { Command } from '../core/command.ts';
+import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
 import { zadd, zincrby } from './additions.ts';
 import { combined, combinedStore, zintercard } from './algebra.ts';
 import { blockingSortedSetCommands } from './blocking-pops.ts';

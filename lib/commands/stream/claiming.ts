@@ -1,8 +1,8 @@
 import type { Reply } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, integerWithin, Options } from '../arguments.ts';
-import { type Command, wallMsOf } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { countLook } from '../elements.ts';
+import { countLook } from '../collections/elements.ts';
+import { type Command, wallMsOf } from '../core/command.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, integerWithin, Options } from '../protocol/arguments.ts';
 import { type ConsumerGroup, neededGroup } from './consumer-group.ts';
 import { meet } from './delivery.ts';
 import { asTheyAre, changesStream, entryReply, nameAt } from './on-stream.ts';

@@ -1,11 +1,11 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, Options } from '../arguments.ts';
-import { type Command, drawn, wallMsOf } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { wrongArgumentCount } from '../errors.ts';
-import { unitOf } from '../together.ts';
+import { type Command, drawn, wallMsOf } from '../core/command.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, Options } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
+import { unitOf } from '../transactions/together.ts';
 import { type ChoosesId, readNewId } from './new-id.ts';
 import { asTheyAre, changesStream, entryReply, onStream, readIds } from './on-stream.ts';
 import type { Stream } from './stream.ts';

@@ -2,12 +2,12 @@
 import { fromMapKey } from '../../base/bytes.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
-import { argument, clampedInteger, isWord, Options } from '../arguments.ts';
-import { type Command, wallMsOf } from '../command.ts';
-import { firstArgument, secondArgument } from '../command-metadata.ts';
-import { countLook } from '../elements.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
+import { countLook } from '../collections/elements.ts';
+import { type Command, wallMsOf } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { firstArgument, secondArgument } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, isWord, Options } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
 import { ConsumerGroup, groupOf, neededGroup, noGroup } from './consumer-group.ts';
 import { firstOf } from './delivery.ts';
 import { asTheyAre, changesStream, nameAt, onStream, readIds, type Visit } from './on-stream.ts';

@@ -2,11 +2,11 @@
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
-import { clampedInteger, Options } from '../arguments.ts';
-import { type Command, wallMsOf } from '../command.ts';
-import { secondArgument } from '../command-metadata.ts';
-import { wrongSubcommand } from '../errors.ts';
-import { helpSubcommand } from '../help.ts';
+import { type Command, wallMsOf } from '../core/command.ts';
+import { helpSubcommand } from '../core/help.ts';
+import { secondArgument } from '../metadata/command-metadata.ts';
+import { clampedInteger, Options } from '../protocol/arguments.ts';
+import { wrongSubcommand } from '../protocol/errors.ts';
 import { type ConsumerGroup, groupOf, groupsOf, noGroup } from './consumer-group.ts';
 import { firstOf } from './delivery.ts';
 import { asTheyAre, entryReply, nameAt, onStream } from './on-stream.ts';

@@ -4,11 +4,11 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { argument } from '../arguments.ts';
-import type { Call, Handler } from '../command.ts';
-import { changed, countLook, elementsAt, together } from '../elements.ts';
-import { noteWrite } from '../key-notes.ts';
-import { streamEvent } from '../notifier.ts';
+import { changed, countLook, elementsAt, together } from '../collections/elements.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { noteWrite } from '../keyspace/key-notes.ts';
+import { streamEvent } from '../notifications/notifier.ts';
+import { argument } from '../protocol/arguments.ts';
 import { type Entry, Stream } from './stream.ts';
 import { readId, type StreamId, shownId } from './stream-id.ts';
 

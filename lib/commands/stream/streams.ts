@@ -1,5 +1,5 @@
 /** All commands on streams. */
-import type { Command } from '../command.ts';
+import type { Command } from '../core/command.ts';
 import { claimingCommands } from './claiming.ts';
 import { entryCommands } from './entries.ts';
 import { groupCommands } from './group-commands.ts';

@@ -1,7 +1,7 @@
 /** MAXLEN and MINID of XADD and XTRIM: what is taken from the beginning of a stream. */
 import { RedisError } from '../../base/errors.ts';
-import { clampedInteger, type Options } from '../arguments.ts';
-import type { Settings } from '../settings.ts';
+import { clampedInteger, type Options } from '../protocol/arguments.ts';
+import type { Settings } from '../settings/settings.ts';
 import type { Stream } from './stream.ts';
 import { lowestId, readId, type StreamId } from './stream-id.ts';
 

@@ -8,15 +8,15 @@ import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { lookUp, lookUpToWrite, update } from '../access.ts';
-import { argument, firstKey, integer64, integerWithin, Options } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { edits } from '../edit-lines.ts';
-import type { KeyEvent } from '../notifier.ts';
-import { onlyAsUnit } from '../together.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { lookUp, lookUpToWrite, update } from '../keyspace/access.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import type { KeyEvent } from '../notifications/notifier.ts';
+import { argument, firstKey, integer64, integerWithin, Options } from '../protocol/arguments.ts';
+import { onlyAsUnit } from '../transactions/together.ts';
 import { type FieldType, fitted, type Overflow, readField, writeField } from './bit-fields.ts';
 import { bitOffset, noOffset } from './bit-offsets.ts';
+import { edits } from './edit-lines.ts';
 
 const noType =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +

@@ -1,6 +1,7 @@
 /** Where a bit lies in a string, as clients say it. */
-import { integerWithin } from '../arguments.ts';
-import type { Call } from '../command.ts';
+
+import type { Call } from '../core/command.ts';
+import { integerWithin } from '../protocol/arguments.ts';
 
 export const noOffset = 'ERR bit offset is not an integer or out of range';
 

@@ -3,13 +3,13 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { highestOf } from '../../base/lists.ts';
-import { lookUp, update } from '../access.ts';
-import { noOwnerOfAll, refusingApart } from '../apart.ts';
-import { argument } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { readEach } from '../fan-out.ts';
-import { keyEvents } from '../notifier.ts';
-import { asUnit } from '../together.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { lookUp, update } from '../keyspace/access.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { keyEvents } from '../notifications/notifier.ts';
+import { argument } from '../protocol/arguments.ts';
+import { noOwnerOfAll, refusingApart } from '../transactions/apart.ts';
+import { asUnit } from '../transactions/together.ts';
 
 type Combine = (target: Buffer, source: Buffer) => void;
 

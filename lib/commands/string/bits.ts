@@ -4,15 +4,15 @@
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, shaped } from '../../base/later.ts';
-import { lookUp, update } from '../access.ts';
-import { argument, clampedInteger, integerWithin, isWord } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
-import { edits } from '../edit-lines.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { lookUp, update } from '../keyspace/access.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, integerWithin, isWord } from '../protocol/arguments.ts';
 import { bitFieldCommands, setBitInUnit } from './bit-field-commands.ts';
 import { bitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
+import { edits } from './edit-lines.ts';
 
 const noBit = 'ERR bit is not an integer or out of range';
 

@@ -8,10 +8,10 @@ import { type Later, shaped } from '../../base/later.ts';
 import { int64Min, parseInteger } from '../../model/strings/integers.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { update } from '../access.ts';
-import { argument, integer64 } from '../arguments.ts';
-import type { Call, Command } from '../command.ts';
-import { firstArgument } from '../command-metadata.ts';
+import type { Call, Command } from '../core/command.ts';
+import { update } from '../keyspace/access.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
+import { argument, integer64 } from '../protocol/arguments.ts';
 
 function increment(call: Call, key: Buffer, by: bigint): Later<Reply> {
   return shaped(update(call, key, { kind: 'increment', by }), sum);

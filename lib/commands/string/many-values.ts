@@ -7,14 +7,18 @@ import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { glance, update } from '../access.ts';
-import { noOwnerOfAll, refuseApart } from '../apart.ts';
-import { argument, ownAll } from '../arguments.ts';
-import type { Call, Command, Handler } from '../command.ts';
-import { everyArgument, everySecondArgument, largeRequestArguments } from '../command-metadata.ts';
-import { wrongArgumentCount } from '../errors.ts';
-import { readEach, writeEach } from '../fan-out.ts';
-import { asUnit, delegateOne } from '../together.ts';
+import type { Call, Command, Handler } from '../core/command.ts';
+import { glance, update } from '../keyspace/access.ts';
+import { readEach, writeEach } from '../keyspace/fan-out.ts';
+import {
+  everyArgument,
+  everySecondArgument,
+  largeRequestArguments,
+} from '../metadata/command-metadata.ts';
+import { argument, ownAll } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
+import { noOwnerOfAll, refuseApart } from '../transactions/apart.ts';
+import { asUnit, delegateOne } from '../transactions/together.ts';
 import { mget } from './mget.ts';
 
 function exists(call: Call, key: Buffer): Later<boolean> {

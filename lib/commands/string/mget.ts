@@ -11,12 +11,12 @@ import { after, type Later } from '../../base/later.ts';
 import { nextTurn } from '../../base/runtime/in-turns.ts';
 import { AggregateHeader, noReply, Replies, type Reply } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
-import { bytesOrNull, lookUpAny, readString } from '../access.ts';
-import type { Call, Handler } from '../command.ts';
-import { largeRequestArguments } from '../command-metadata.ts';
-import { readEach } from '../fan-out.ts';
-import { ReplyBudget } from '../reply-budget.ts';
-import type { ReplyStream } from '../session.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { ReplyBudget } from '../core/reply-budget.ts';
+import { bytesOrNull, lookUpAny, readString } from '../keyspace/access.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { largeRequestArguments } from '../metadata/command-metadata.ts';
+import type { ReplyStream } from '../session/session.ts';
 
 /** Replies up to this size are sent whole, so a failed read still yields an error reply. */
 const partBytes = 16 * 1024 * 1024;

@@ -8,6 +8,7 @@ import type { Update } from '../../model/strings/update.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
 import {
   bytesOrNull,
   counted,
@@ -16,7 +17,9 @@ import {
   remove,
   stringsOnly,
   update,
-} from '../access.ts';
+} from '../keyspace/access.ts';
+import type { AccessPath } from '../metadata/command-metadata.ts';
+import { firstArgument } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryForm,
@@ -25,10 +28,7 @@ import {
   expiryInstant,
   isWord,
   Options,
-} from '../arguments.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../command.ts';
-import type { AccessPath } from '../command-metadata.ts';
-import { firstArgument } from '../command-metadata.ts';
+} from '../protocol/arguments.ts';
 import { counterCommands } from './counters.ts';
 import { manyValueCommands } from './many-values.ts';
 import { substringCommands } from './substrings.ts';

@@ -5,12 +5,12 @@ import { after, shaped } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { isCollection, lookUp, lookUpAny, update } from '../access.ts';
-import { argument, clampedInteger, Options } from '../arguments.ts';
-import type { Command, Handler } from '../command.ts';
-import { firstArgument, firstTwoArguments } from '../command-metadata.ts';
-import { edits } from '../edit-lines.ts';
-import { readEach } from '../fan-out.ts';
+import type { Command, Handler } from '../core/command.ts';
+import { isCollection, lookUp, lookUpAny, update } from '../keyspace/access.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { argument, clampedInteger, Options } from '../protocol/arguments.ts';
+import { edits } from './edit-lines.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 
 const append: Handler = (call, args) =>

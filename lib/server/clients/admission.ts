@@ -3,7 +3,7 @@
  * Redis.
  */
 import { isIP } from 'node:net';
-import type { Settings } from '../../commands/settings.ts';
+import type { Settings } from '../../commands/settings/settings.ts';
 
 export const tooManyClients = 'ERR max number of clients reached';
 

@@ -4,8 +4,8 @@
  */
 import type { Socket } from 'node:net';
 import { Deferred } from '../../base/later.ts';
-import type { Session } from '../../commands/session.ts';
-import type { OutputLimit } from '../../commands/settings.ts';
+import type { Session } from '../../commands/session/session.ts';
+import type { OutputLimit } from '../../commands/settings/settings.ts';
 import type { OutputPages } from '../../redis/resp/resp-writer.ts';
 import type { ClientRegistry } from './client-registry.ts';
 import { outputPauseBytes, strangerOutputPauseBytes, stuckMs } from './limits.ts';

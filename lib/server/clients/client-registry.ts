@@ -1,5 +1,5 @@
 /** The connections of this node and their counters, for commands such as CLIENT LIST and INFO. */
-import type { Client, Clients, Traffic } from '../../commands/clients.ts';
+import type { Client, Clients, Traffic } from '../../commands/session/clients.ts';
 
 export class ClientRegistry implements Clients, Traffic {
   connectionsReceived = 0;

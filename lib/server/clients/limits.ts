@@ -4,8 +4,8 @@
  * memory.
  */
 
-import type { Settings } from '../../commands/settings.ts';
-import { noLimit, type OutputLimit, outputLimit } from '../../commands/settings.ts';
+import type { Settings } from '../../commands/settings/settings.ts';
+import { noLimit, type OutputLimit, outputLimit } from '../../commands/settings/settings.ts';
 
 /** How many requests a connection may start in one turn of the event loop. */
 export const requestsPerTurnMax = 128;

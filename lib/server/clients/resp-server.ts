@@ -11,10 +11,10 @@
 import type { Socket } from 'node:net';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Dispatch } from '../../commands/dispatch.ts';
-import { Session } from '../../commands/session.ts';
-import type { Settings } from '../../commands/settings.ts';
-import type { Users } from '../../commands/users.ts';
+import type { Dispatch } from '../../commands/core/dispatch.ts';
+import { Session } from '../../commands/session/session.ts';
+import type { Users } from '../../commands/session/users.ts';
+import type { Settings } from '../../commands/settings/settings.ts';
 import { OutputPages } from '../../redis/resp/resp-writer.ts';
 import { isLoopback, refusal } from './admission.ts';
 import { certificateIdentities } from './client-certificates.ts';

@@ -1,7 +1,7 @@
 /** The values of `rename-command`, which must leave each name to one command. */
 import { lowerAscii } from '../../base/ascii.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
-import { noName } from '../../commands/renames.ts';
+import { noName } from '../../commands/settings/renames.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
 import type { Kind } from './values.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { bytesOf } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { UsersFile } from '../../commands/users.ts';
+import type { UsersFile } from '../../commands/session/users.ts';
 import { inBytes } from './conf-text.ts';
 import { type Config, ConfigError } from './config.ts';
 import { fileOf } from './data-directory.ts';

@@ -4,7 +4,7 @@
  */
 import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
-import { usualEventClasses } from '../../commands/notifier.ts';
+import { usualEventClasses } from '../../commands/notifications/notifier.ts';
 
 export interface Kind {
   /** Canonical text of a legal value, else undefined. */

@@ -12,7 +12,7 @@ import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
 import { catalogue } from '../../commands/dispatch/catalogue.ts';
 import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
-import { Users } from '../../commands/users.ts';
+import { Users } from '../../commands/session/users.ts';
 import { LevelStorage } from '../../storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../storage/engine/log/buffered-storage.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';

@@ -8,10 +8,14 @@ import type { Log, ProcessFacts, System } from '../../base/runtime/ports.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../cluster/transport/sockets.ts';
-import { type AofSupport, type ScratchNode, scratchDirectory } from '../../commands/aof-support.ts';
-import type { Command } from '../../commands/command.ts';
+import type { Command } from '../../commands/core/command.ts';
 import { catalogue } from '../../commands/dispatch/catalogue.ts';
-import { Users } from '../../commands/users.ts';
+import {
+  type AofSupport,
+  type ScratchNode,
+  scratchDirectory,
+} from '../../commands/dump/aof-support.ts';
+import { Users } from '../../commands/session/users.ts';
 import {
   type DirectoryEntry,
   listDirectory,

@@ -2,7 +2,7 @@
  * Name, type, labels and help text of every metric. Both `/metrics` and the reference in the manual
  * are generated from this table. Every numeric INFO field needs a row; a test checks that.
  */
-import { alertableErrors, type CommandCounters } from '../../commands/statistics.ts';
+import { alertableErrors, type CommandCounters } from '../../commands/diagnostics/statistics.ts';
 import type { StoreState } from '../../storage/engine/store.ts';
 import {
   counter,

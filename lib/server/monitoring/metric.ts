@@ -1,5 +1,5 @@
 /** The row type of the metric table, and constructors for its common shapes. */
-import type { Durations } from '../../commands/durations.ts';
+import type { Durations } from '../../commands/diagnostics/durations.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export const metricPrefix = 'redynamo_';

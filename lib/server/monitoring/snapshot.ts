@@ -1,5 +1,5 @@
 /** The data from which one response to `/metrics` is rendered. */
-import type { MemberView } from '../../commands/ports.ts';
+import type { MemberView } from '../../commands/core/ports.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
 import type { Measures } from '../../commands/server/measures.ts';
 

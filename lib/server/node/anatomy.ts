@@ -10,7 +10,7 @@ import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
-import type { KeptNames } from '../../commands/function-cache.ts';
+import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import type { StampClock } from '../../model/causal/stamp-clock.ts';
 import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';

@@ -1,4 +1,4 @@
-/** Puts the commands on top of the other parts: what they need of them (commands/ports.ts). */
+/** Puts the commands on top of the other parts: what they need of them (commands/core/ports.ts). */
 
 import type { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -6,20 +6,20 @@ import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
 import type { Founding } from '../../cluster/membership/founding.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { AofSupport } from '../../commands/aof-support.ts';
-import type { Command } from '../../commands/command.ts';
-import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
-import { commandTable } from '../../commands/dispatch/table.ts';
-import { withAofSupport } from '../../commands/dump/loading.ts';
-import type { KeptNames } from '../../commands/function-cache.ts';
-import { keyEvents } from '../../commands/notifier.ts';
+import type { Command } from '../../commands/core/command.ts';
 import type {
   RingChanges as Changes,
   ConnectionsPort,
   Ports,
   ServerPort,
-} from '../../commands/ports.ts';
-import type { Saves } from '../../commands/saves.ts';
+} from '../../commands/core/ports.ts';
+import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import { commandTable } from '../../commands/dispatch/table.ts';
+import type { AofSupport } from '../../commands/dump/aof-support.ts';
+import { withAofSupport } from '../../commands/dump/loading.ts';
+import type { Saves } from '../../commands/dump-files/saves.ts';
+import { keyEvents } from '../../commands/notifications/notifier.ts';
+import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import { contextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';

@@ -9,7 +9,7 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
 import type { Membership } from '../../cluster/membership/membership.ts';
 import { RingPeers } from '../../cluster/pubsub/ring-peers.ts';
-import type { Ring } from '../../commands/ports.ts';
+import type { Ring } from '../../commands/core/ports.ts';
 import type { Stamp } from '../../model/causal/record.ts';
 import { keysInSlot, OwnSlots } from '../../replication/coordinator/own-slots.ts';
 import { Movement } from '../../replication/handoff/movement.ts';

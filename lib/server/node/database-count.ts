@@ -11,7 +11,7 @@
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import { functionsDb } from '../../commands/function-cache.ts';
+import { functionsDb } from '../../commands/script-cache/function-cache.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { databasesMax } from '../../storage/records/flush-stamps.ts';
 import { tallyHints, tallyLive } from '../../storage/records/tallies.ts';

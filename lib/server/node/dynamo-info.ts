@@ -1,6 +1,6 @@
 /** The sections of INFO that speak of the floors below the commands: `dynamo` and `persistence`. */
-import type { InfoFields } from '../../commands/ports.ts';
-import type { Saves } from '../../commands/saves.ts';
+import type { InfoFields } from '../../commands/core/ports.ts';
+import type { Saves } from '../../commands/dump-files/saves.ts';
 import type { StoreState } from '../../storage/engine/store.ts';
 import { tallyDeleted, tallyExpired } from '../../storage/records/tallies.ts';
 import type { Anatomy } from './anatomy.ts';

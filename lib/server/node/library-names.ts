@@ -1,14 +1,14 @@
 /**
  * The names of the function libraries that this node has heard of, kept over restarts so that the
  * first call need not search all keys for them. They are only a hint: where the row is missing,
- * damaged or behind, that search finds the rest (commands/function-cache.ts).
+ * damaged or behind, that search finds the rest (commands/script-cache/function-cache.ts).
  *
  *   row `libraries` = u8 version 1 | the names in latin1, with spaces between
  */
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { KeptNames } from '../../commands/function-cache.ts';
+import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import { readMeta, sealMeta } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 

@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { errorReply } from '../../commands/errors.ts';
+import { errorReply } from '../../commands/protocol/errors.ts';
 import { tooFew } from '../../replication/coordinator/common/unanswered.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';

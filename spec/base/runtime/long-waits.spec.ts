@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { LongWaits } from '../../../lib/base/runtime/long-waits.ts';
-import type { Command } from '../../../lib/commands/command.ts';
+import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { slotOf } from '../../../lib/model/ring/slots.ts';
 import { Frame } from '../../support/fake-ports.ts';

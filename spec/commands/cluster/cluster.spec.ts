@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { clusterCommands } from '../../../lib/commands/cluster/cluster.ts';
-import type { Command } from '../../../lib/commands/command.ts';
+import type { Command } from '../../../lib/commands/core/command.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { type SlotMap, type SlotMapMember, slotMapOf } from '../../../lib/model/ring/slot-map.ts';
 import { Prepared, type Reply } from '../../../lib/redis/resp/reply.ts';

@@ -1,7 +1,7 @@
 /** CLIENT over a ring: clients of one Redis, whichever node they speak to. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import type { MemberView } from '../../../lib/commands/ports.ts';
+import type { MemberView } from '../../../lib/commands/core/ports.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 

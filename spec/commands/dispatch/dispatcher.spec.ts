@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import { AssertionFailure } from '../../../lib/base/assert.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, isLater } from '../../../lib/base/later.ts';
-import type { Command, Handler } from '../../../lib/commands/command.ts';
-import type { Overlap } from '../../../lib/commands/command-metadata.ts';
+import type { Command, Handler } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
-import { errorPrefixes } from '../../../lib/commands/error-prefixes.ts';
+import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
+import { errorPrefixes } from '../../../lib/commands/protocol/error-prefixes.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
-import type { MemberView } from '../../../lib/commands/ports.ts';
+import type { MemberView } from '../../../lib/commands/core/ports.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
 import { CommandBench } from '../../support/command-bench.ts';

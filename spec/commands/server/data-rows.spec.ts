@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Command } from '../../../lib/commands/command.ts';
+import type { Command } from '../../../lib/commands/core/command.ts';
 import { keyCommands } from '../../../lib/commands/generic/keys.ts';
 import { bitmapCommands } from '../../../lib/commands/string/bits.ts';
 import { stringCommands } from '../../../lib/commands/string/strings.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred, isLater } from '../../../lib/base/later.ts';
-import { writtenKeysMax } from '../../../lib/commands/written-keys.ts';
+import { writtenKeysMax } from '../../../lib/commands/session/written-keys.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('WAIT', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { isLater, type Later } from '../../../lib/base/later.ts';
-import type { Session } from '../../../lib/commands/session.ts';
+import type { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { SimNode } from '../../sim/sim-node.ts';
 import { plain } from '../../support/fake-ports.ts';

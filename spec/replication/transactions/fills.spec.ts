@@ -1,7 +1,7 @@
 /** Collections that were stored in crates and are changed, over the real replica and its disk. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { fillNow } from '../../../lib/commands/filling.ts';
+import { fillNow } from '../../../lib/commands/collections/filling.ts';
 import { CrateWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';

@@ -3,9 +3,9 @@
  * answers, answers that close. Beside it the server on a port of its own.
  */
 import { after, Deferred, type Later } from '../../../lib/base/later.ts';
-import type { Overlap } from '../../../lib/commands/command-metadata.ts';
-import type { Dispatch } from '../../../lib/commands/dispatch.ts';
-import type { Session } from '../../../lib/commands/session.ts';
+import type { Dispatch } from '../../../lib/commands/core/dispatch.ts';
+import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
+import type { Session } from '../../../lib/commands/session/session.ts';
 import { ErrorReply, noReply, ok, pong, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';

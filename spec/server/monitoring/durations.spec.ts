@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Durations } from '../../../lib/commands/durations.ts';
+import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
 
 describe('histogram buckets', () => {
   it('count the durations up to and including their bound, even beyond 32 bits', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Statistics } from '../../../lib/commands/statistics.ts';
+import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
 import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
 
 describe('error statistics', () => {

@@ -1,0 +1,41 @@
+/** Redis' categories of commands: some follow from the flags of a row, one from its group. */
+import { categories } from '../../redis/acl/catalogue.ts';
+import type { Command } from '../core/command.ts';
+import { groupCategories } from '../metadata/command-facts.ts';
+import type { CommandGroup } from '../metadata/command-metadata.ts';
+
+const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {
+  string: 'string',
+  bitmap: 'bitmap',
+  hyperloglog: 'hyperloglog',
+  hash: 'hash',
+  set: 'set',
+  'sorted-set': 'sortedset',
+  geo: 'geo',
+  list: 'list',
+  stream: 'stream',
+  generic: 'keyspace',
+  connection: 'connection',
+  transactions: 'transaction',
+  scripting: 'scripting',
+};
+
+/** `fullName`: with its parent. */
+export function categoriesOf({
+  row,
+  fullName,
+}: {
+  readonly row: Command;
+  readonly fullName: string;
+}): readonly string[] {
+  const { flags } = row;
+  const ofGroup = row.handler === undefined ? undefined : categoryOfGroup[row.group];
+  const found = new Set(groupCategories.get(fullName) ?? (ofGroup === undefined ? [] : [ofGroup]));
+  if (flags.includes('pubsub')) found.add('pubsub');
+  if (flags.includes('write')) found.add('write');
+  if (flags.includes('readonly') && row.group !== 'scripting') found.add('read');
+  if (flags.includes('admin')) found.add('admin').add('dangerous');
+  if (flags.includes('blocking')) found.add('blocking');
+  found.add(flags.includes('fast') ? 'fast' : 'slow');
+  return categories.filter((category) => found.has(category));
+}

@@ -1,0 +1,146 @@
+/** Whether the user of a connection may run a request, and what Redis answers if not. */
+
+import { RedisError } from '../../base/errors.ts';
+import {
+  type ChannelUse,
+  type Denial,
+  denialOf,
+  type KeyUse,
+  type Wish,
+} from '../../redis/acl/decision.ts';
+import type { Rights } from '../../redis/acl/rights.ts';
+import type { Call, CommandEntry, QueuedCommand } from '../core/command.ts';
+import { isWord } from '../protocol/arguments.ts';
+import type { Session } from '../session/session.ts';
+import { databasesOf, nextDatabase } from './database-access.ts';
+import { accessTo } from './key-access.ts';
+
+/** Undefined: it may, which is decided at once for a user that may do everything. */
+export function denialFor(
+  session: Pick<Session, 'user' | 'db' | 'queue'>,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): Denial | undefined {
+  const limits = session.user?.limits;
+  return limits === undefined ? undefined : denialUnder(limits, entry, args, session);
+}
+
+/** Checks the commands of a transaction, each against the database in which it will run. */
+export function denialsInExec(
+  call: Call,
+  queue: readonly QueuedCommand[],
+): readonly (Denial | undefined)[] {
+  const { session } = call;
+  const { db } = session;
+  const denials = queue.map(({ entry, args }) => {
+    const denial = denialFor(session, entry, args);
+    if (denial !== undefined || entry.fullName !== 'select') return denial;
+    try {
+      // SELECT is synchronous and changes only `session.db`, which is restored below.
+      void entry.row.handler?.(call, args);
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+    }
+    return undefined;
+  });
+  session.db = db;
+  return denials;
+}
+
+export function denialUnder(
+  limits: Rights,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+  session: Pick<Session, 'db' | 'queue'>,
+): Denial | undefined {
+  return denialOf(limits, wishOf(entry, args, session));
+}
+
+function wishOf(
+  entry: CommandEntry,
+  args: readonly Buffer[],
+  session: Pick<Session, 'db' | 'queue'>,
+): Wish {
+  const { fullName, withoutAuth } = entry;
+  return {
+    command: withoutAuth ? undefined : fullName,
+    firstArgument: args[1],
+    databases: () => databasesOf(entry, args, nextDatabase(session)),
+    keys: () => entry.keysOf(args).map((key, at) => keyUse(key, accessTo(entry, at, args))),
+    channels: () => channelsOf(fullName, args),
+    readsAnyKey: () => fullName.startsWith('sort') && patternOfSort(args) !== undefined,
+  };
+}
+
+const writing = ['insert', 'delete', 'update'];
+
+function keyUse(key: Buffer, access: readonly string[]): KeyUse {
+  const writes = writing.some((flag) => access.includes(flag));
+  return { key, reads: access.includes('access'), writes };
+}
+
+function channelsOf(name: string, args: readonly Buffer[]): readonly ChannelUse[] {
+  const last = name.endsWith('publish') ? 2 : args.length;
+  if (!/^[sp]?(publish|subscribe)$/.test(name)) return [];
+  const isPattern = name === 'psubscribe';
+  return args.slice(1, last).map((channel) => ({ channel, isPattern }));
+}
+
+const asterisk = '*'.charCodeAt(0);
+
+/** The option of SORT that reads other keys: `BY weight_*`, `GET name_*`. */
+function patternOfSort(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
+  for (let at = 2; at < args.length - 1; at += 1) {
+    if (isWord(args[at], 'get')) return 'GET';
+    if (isWord(args[at], 'by') && args[at + 1]?.includes(asterisk)) return 'BY';
+    if (isWord(args[at], 'limit')) at += 2;
+    else if (isWord(args[at], 'by') || isWord(args[at], 'store')) at += 1;
+  }
+  return undefined;
+}
+
+/** The answer to a client. */
+export function refusalText(denial: Denial, entry: CommandEntry, args: readonly Buffer[]): string {
+  if (denial.reason === 'any-key') return sortRefusal(args);
+  if (denial.reason === 'database') return 'NOPERM No permissions to access database';
+  if (denial.reason === 'command') {
+    return `NOPERM this user has no permissions to run the '${entry.fullName}' command`;
+  }
+  return (
+    `NOPERM this user has no permissions to access one of the ${denial.reason}s used as ` +
+    'arguments'
+  );
+}
+
+function sortRefusal(args: readonly Buffer[]): string {
+  return `ERR ${patternOfSort(args)} option of SORT denied due to insufficient ACL permissions.`;
+}
+
+const sinceQueued = {
+  'any-key': 'no permission to touch the specified keys',
+  command: 'no permission to execute the command or subcommand',
+  database: 'no permission to access the database',
+  key: 'no permission to touch the specified keys',
+  channel: 'no permission to access one of the channels used as arguments',
+} as const;
+
+/** The answer inside EXEC, when the user was allowed more as the command was queued. */
+export function refusalInExec({ reason }: Denial): string {
+  return (
+    'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC ' +
+    `call. This command is no longer allowed for the following reason: ${sinceQueued[reason]}`
+  );
+}
+
+const inScripts = {
+  command: "can't run this command or subcommand",
+  database: "can't access the database",
+  key: "can't access at least one of the keys mentioned in the command arguments",
+  channel: "can't publish to the channel mentioned in the command",
+} as const;
+
+/** The answer to a script. */
+export function refusalInScript(denial: Denial, args: readonly Buffer[]): string {
+  if (denial.reason === 'any-key') return sortRefusal(args);
+  return `ERR The user executing the script ${inScripts[denial.reason]}`;
+}

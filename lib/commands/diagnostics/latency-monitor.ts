@@ -1,0 +1,74 @@
+/**
+ * LATENCY: spikes above `latency-monitor-threshold`, by event, at most one for each second, as in
+ * Redis; and how long each command takes, in buckets that double.
+ */
+import type { Settings } from '../settings/settings.ts';
+
+/** `fast-command`: one that Redis flags `fast`. */
+export type LatencyEvent = 'command' | 'fast-command';
+
+export interface Spike {
+  /** Wall clock, seconds. */
+  readonly atSeconds: number;
+  readonly ms: number;
+}
+
+interface Series {
+  /** Oldest first. */
+  spikes: Spike[];
+  worstMs: number;
+}
+
+const spikesMax = 160;
+
+export class LatencyMonitor {
+  readonly #series = new Map<string, Series>();
+  #thresholdMs = 0;
+
+  constructor(settings: Settings) {
+    const read = (): void => {
+      this.#thresholdMs = settings.number('latency-monitor-threshold');
+    };
+    settings.onChange('latency-monitor-threshold', read);
+    read();
+  }
+
+  get isOn(): boolean {
+    return this.#thresholdMs > 0;
+  }
+
+  isSpike(ms: number): boolean {
+    return this.isOn && ms >= this.#thresholdMs;
+  }
+
+  add(event: LatencyEvent, tookMs: number, nowMs: number): void {
+    const series = this.#series.get(event) ?? { spikes: [], worstMs: 0 };
+    this.#series.set(event, series);
+    const spike = { atSeconds: Math.floor(nowMs / 1000), ms: Math.floor(tookMs) };
+    series.worstMs = Math.max(series.worstMs, spike.ms);
+    const last = series.spikes.at(-1);
+    if (last?.atSeconds !== spike.atSeconds) series.spikes.push(spike);
+    else if (spike.ms > last.ms) series.spikes[series.spikes.length - 1] = spike;
+    if (series.spikes.length > spikesMax) series.spikes.shift();
+  }
+
+  spikes(event: string): readonly Spike[] {
+    return this.#series.get(event)?.spikes ?? [];
+  }
+
+  latest(): readonly { readonly event: string; readonly last: Spike; readonly worstMs: number }[] {
+    return [...this.#series].flatMap(([event, { spikes, worstMs }]) => {
+      const last = spikes.at(-1);
+      return last === undefined ? [] : [{ event, last, worstMs }];
+    });
+  }
+
+  /** Whether there was such an event. */
+  forget(event: string): boolean {
+    return this.#series.delete(event);
+  }
+
+  get events(): readonly string[] {
+    return [...this.#series.keys()];
+  }
+}

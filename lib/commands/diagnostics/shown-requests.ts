@@ -1,0 +1,54 @@
+/** Requests as operators see them, in MONITOR and SLOWLOG. */
+
+import type { CommandMetadata } from '../metadata/command-metadata.ts';
+import { isWord } from '../protocol/arguments.ts';
+
+const redacted = Buffer.from('(redacted)');
+/** Directives that hold a password, or the user it is for, under all their names. */
+const secretDirective = /(?:pass|auth|user|secret)$/i;
+/** SLOWLOG may have truncated the word that marks the next arguments as secret. */
+const truncated = /\.\.\. \(\d+ more bytes\)$/;
+
+/** The request without its passwords. */
+export function withoutPasswords(
+  { fullName }: CommandMetadata,
+  args: readonly Buffer[],
+): readonly Buffer[] {
+  const kept = { auth: 1, 'acl|setuser': 2 }[fullName];
+  if (kept !== undefined) return args.map((argument, at) => (at < kept ? argument : redacted));
+  if (fullName === 'config|set') {
+    const isSecret = (at: number): boolean =>
+      at > 2 &&
+      at % 2 === 1 &&
+      [secretDirective, truncated].some((name) => name.test(`${args[at - 1]}`));
+    return args.map((argument, at) => (isSecret(at) ? redacted : argument));
+  }
+  if (fullName !== 'hello') return args;
+  const isAuth = (word: Buffer): boolean =>
+    isWord(word, 'auth') || /^(a|au|aut)\.{3} \(/i.test(`${word}`);
+  const auth = args.findIndex((argument, at) => at > 1 && isAuth(argument));
+  const isSecret = (at: number): boolean => auth > 0 && (at === auth + 1 || at === auth + 2);
+  return args.map((argument, at) => (isSecret(at) ? redacted : argument));
+}
+
+const escapes: { readonly [byte: number]: string } = {
+  7: '\\a',
+  8: '\\b',
+  9: '\\t',
+  10: '\\n',
+  13: '\\r',
+  34: '\\"',
+  92: '\\\\',
+};
+
+/** As redis-cli reads it back. */
+export function quoted(argument: Buffer): string {
+  let text = '';
+  for (const byte of argument) {
+    const isPlain = byte >= 32 && byte < 127;
+    text +=
+      escapes[byte] ??
+      (isPlain ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`);
+  }
+  return `"${text}"`;
+}

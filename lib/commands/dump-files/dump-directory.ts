@@ -1,0 +1,165 @@
+/**
+ * Writes dump files into the data directory.
+ *
+ * Invariant: a new dump replaces only the dump that this node last wrote under the same name,
+ * recognized by a random id in its header. Any other dump may be the only copy of its data, so it
+ * is renamed first. That includes loaded dumps, because a load can skip keys.
+ */
+import { isError, RedisError, StoreError } from '../../base/errors.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import { isDumpFile, isOwnFile } from '../../redis/rdb/dump-file.ts';
+import type { SmallFiles } from '../../storage/engine/storage.ts';
+import {
+  decodeSaveRecord,
+  dumpIdBytes,
+  encodeSaveRecord,
+  type SaveRecord,
+  saveRecordName,
+  withDump,
+} from './save-record.ts';
+
+export interface DumpSource {
+  /** The contents of the file. Its header must contain `id`. */
+  chunks(id: string): AsyncIterable<Buffer>;
+  /** Called after the last chunk. True if damaged records may have been left out. */
+  isIncomplete(): boolean;
+}
+
+/** Covers all auxiliary fields of a dump written by this server. */
+const headerBytes = 256;
+/** The `ctime` field up to its value, a 32-bit count of seconds. */
+const ctimePrefix = Buffer.from('\xfa\x05ctime\xc2', 'latin1');
+const temporaryName = /^redynamo-save-[0-9a-f]{16}\.tmp$/;
+/** The node creates and removes these files as it runs, so a dump there would not last. */
+const reservedName =
+  /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|last-save|unread|watermark)$/;
+
+export class DumpDirectory {
+  readonly #files: SmallFiles;
+  readonly #system: System;
+  #record: SaveRecord | undefined;
+
+  constructor(files: SmallFiles, system: System) {
+    this.#files = files;
+    this.#system = system;
+  }
+
+  /** Wall-clock time of the last completed dump; undefined if there has been none. */
+  get savedAtMs(): number | undefined {
+    return this.#record?.savedAtMs;
+  }
+
+  /** Reads the record of earlier saves and removes the temporary files of interrupted ones. */
+  async recover(dbfilename: string): Promise<void> {
+    try {
+      const names = await this.#files.names();
+      if (names.includes(saveRecordName)) await this.#readRecord();
+      else if (names.includes(dbfilename)) await this.#readLegacyTime(dbfilename);
+      for (const name of names) if (temporaryName.test(name)) await this.#files.remove(name);
+    } catch (error) {
+      if (!(error instanceof StoreError || error instanceof RedisError)) throw error;
+      this.#system.log.warning('could not inspect earlier dumps', { error: error.message });
+    }
+  }
+
+  async #readRecord(): Promise<void> {
+    const bytes = await this.#files.read(saveRecordName);
+    this.#record = bytes && decodeSaveRecord(bytes);
+    if (this.#record !== undefined) return;
+    this.#system.log.warning('ignoring a save record that is damaged or has an unknown version', {
+      file: saveRecordName,
+    });
+  }
+
+  /** Earlier versions kept no record, but their dumps carry a creation time. */
+  async #readLegacyTime(name: string): Promise<void> {
+    const header = await this.#readHeader(name);
+    const at = header.indexOf(ctimePrefix);
+    const valueAt = at + ctimePrefix.length;
+    if (!isOwnFile(header) || at < 0 || valueAt + 4 > header.length) return;
+    this.#record = { savedAtMs: header.readInt32LE(valueAt) * 1000, dumps: [] };
+  }
+
+  /** The dump is durable under `name` when this resolves. One call at a time. */
+  async write(name: string, source: DumpSource): Promise<void> {
+    if (reservedName.test(name.replace(/\.tmp$/, '')) || temporaryName.test(name)) {
+      throw new RedisError(`ERR ${name} is reserved by the server: set dbfilename to another name`);
+    }
+    // Fail early. The check is repeated at the end, because a file may appear in the meantime.
+    if ((await this.#files.names()).includes(name)) await this.#requireDump(name);
+    const id = this.#system.random.bytes(dumpIdBytes).toString('hex');
+    const temporary = `redynamo-save-${id}.tmp`;
+    try {
+      await this.#writeFile(temporary, source.chunks(id));
+      await this.#preserveExisting(name, source.isIncomplete());
+      await this.#files.rename(temporary, name);
+    } catch (error) {
+      await this.#files.remove(temporary);
+      throw error;
+    }
+    await this.#recordSave(name, id);
+  }
+
+  async #writeFile(name: string, chunks: AsyncIterable<Buffer>): Promise<void> {
+    const file = await this.#files.create(name);
+    try {
+      for await (const chunk of chunks) await file.append(chunk);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #preserveExisting(name: string, isIncomplete: boolean): Promise<void> {
+    const { log } = this.#system;
+    const names = new Set(await this.#files.names());
+    if (!names.has(name)) return;
+    const header = await this.#requireDump(name);
+    const beforeDamage = `${name}.before-damage`;
+    if (isIncomplete && !names.has(beforeDamage)) {
+      await this.#files.rename(name, beforeDamage);
+      log.warning('records are corrupt or lost: the dump before this one is kept', {
+        file: beforeDamage,
+      });
+      return;
+    }
+    if (this.#record?.dumps.some(([file, id]) => file === name && header.includes(id))) return;
+    let number = 1;
+    while (names.has(`${name}.kept-${number}`)) number += 1;
+    const keptAs = `${name}.kept-${number}`;
+    await this.#files.rename(name, keptAs);
+    log.warning("renamed an existing dump because it is not from this node's last save", {
+      file: name,
+      keptAs,
+    });
+  }
+
+  /** Returns the header. Other files, such as a configuration file, must not even be renamed. */
+  async #requireDump(name: string): Promise<Buffer> {
+    const header = await this.#readHeader(name);
+    if (header.length === 0 || isDumpFile(header)) return header;
+    throw new RedisError(`ERR ${name} is there and is no dump: set dbfilename to another name`);
+  }
+
+  async #readHeader(name: string): Promise<Buffer> {
+    try {
+      for await (const header of this.#files.pieces(name, headerBytes)) return header;
+      return Buffer.alloc(0);
+    } catch (error) {
+      if (!isError(error)) throw error;
+      throw new RedisError(`ERR cannot read the existing file ${name}: ${error.message}`);
+    }
+  }
+
+  /** The dump is already in place, so a failure here does not fail the save. */
+  async #recordSave(name: string, id: string): Promise<void> {
+    const record = withDump(this.#record, name, id, this.#system.clock.wallMs());
+    try {
+      await this.#files.write(saveRecordName, encodeSaveRecord(record), true);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      this.#system.log.warning('could not record the time of the save', { error: error.message });
+    }
+    this.#record = record;
+  }
+}

@@ -1,0 +1,371 @@
+/**
+ * Batches that another node runs, because it is the first healthy owner of all their keys: only
+ * there are they isolated. The whole batch travels, with what WATCH saw; the peer rechecks that and
+ * runs the commands as its own EXEC. MSETNX travels as a batch of one.
+ *
+ * One hop: what a peer has sent is run here, whichever node is the owner by now.
+ *
+ *   request   u8 db | varint r | varint w (0: the default) | varint count of what is watched
+ *             | (u8 db, key, version) each | varint commands | (varint arguments, each) each
+ *             | u8 1: only the first of them may be run, 2: all of them, and the sender counts them
+ *             | name and rules of a user that may not do everything, where scripts are among them
+ *   answer    the reply of EXEC (redis/resp/reply-codec.ts)
+ *             | if 4 was added to the request's last u8: varint count | each key that was read
+ *             | the label of each parcel for the client (replication/transactions/parcels.ts)
+ *
+ * Keys, versions, arguments, rules and labels have their length before them. What a client asks for
+ * was checked where it is connected; what its scripts do is checked where they run.
+ */
+import { assert } from '../../base/assert.ts';
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { copied, fromMapKey } from '../../base/bytes.ts';
+import { NotCoordinator, RedisError } from '../../base/errors.ts';
+import { after, isLater, type Later } from '../../base/later.ts';
+import { flatOf } from '../../base/lists.ts';
+import type { Ticket } from '../../cluster/leadership/hold-back.ts';
+import { timesAnew } from '../../cluster/leadership/succession.ts';
+import { slotOf } from '../../model/ring/slots.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
+import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
+import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
+import { keyText } from '../../replication/transactions/unit.ts';
+import type { Call, CommandIndex, QueuedCommand } from '../core/command.ts';
+import type { Ports } from '../core/ports.ts';
+import type { ChangeWatch } from '../notifications/client-caches.ts';
+import { tracksReads } from '../notifications/client-caches.ts';
+import { unknownCommand, wrongArgumentCount } from '../protocol/errors.ts';
+import type { Caching } from '../session/session.ts';
+import { Session, type Watched } from '../session/session.ts';
+
+const usualBytes = 256;
+const execRequest = [Buffer.from('exec')];
+const signs = { mayStop: 1, isCounted: 2 } as const;
+const reportsReadsFlag = 4;
+
+interface Batch {
+  readonly watched: readonly Watched[];
+  readonly commands: readonly (readonly Buffer[])[];
+  /** See `Session.queueMayStop`. The sender counts them too. */
+  readonly mayStop?: boolean | undefined;
+  /** The sender counts them in its statistics; else they are counted where they run. */
+  readonly isCounted?: boolean | undefined;
+  /** The rules for what its scripts do; left out: they may do everything. */
+  readonly rules?: string | undefined;
+}
+
+interface DelegatedBatch extends Batch {
+  readonly db: number;
+  readonly r: number | undefined;
+  readonly w: number | undefined;
+  /** The answer lists the keys that were read (see `writeReadKeys`). */
+  readonly reportsReads?: boolean;
+}
+
+/**
+ * Has the peer run the batch; its answer is that of EXEC. If the peer has not begun it, or does not
+ * answer one that only reads, it goes to where it is to be run now.
+ */
+export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Reply> {
+  const { db, r, w } = call.session;
+  const rules = rulesForScripts(call, batch);
+  // Older members would not know what that means.
+  const isCounted = batch.isCounted === true && call.ports.cluster.members.allCan('script-lines');
+  const { watched, commands, mayStop } = batch;
+  const reportsReads = prepareTracking(call, commands, isCounted);
+  // Written out, because a spread here costs as much as the rest of this function.
+  const body = encodeBatch({
+    watched,
+    commands,
+    mayStop,
+    db,
+    r,
+    w,
+    isCounted,
+    rules,
+    reportsReads,
+  });
+  const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
+  const { holdBack } = call.ports.cluster;
+  const { longWaits } = call.ports.metrics;
+  const { pubsub } = call.ports.connections;
+  const ticket = holdBack.ticket(slots, 'batch');
+  for (const args of commands) keepSource(call, args);
+  const sending = { call, body, ticket };
+  const answer = after(pubsub.settled(), () =>
+    holdBack.admits(ticket)
+      ? orAnew(sending, call.ports.cluster.delegate(peer, body), timesAnew)
+      : sendLater(sending, new NotCoordinator(), timesAnew, { peer }),
+  );
+  const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
+  return after(answer, (bytes) => {
+    longWaits.noteAll('quorum', ticket.sinceMs, () => slots);
+    return replyOf(call, bytes, ticket.sinceMs, watch);
+  });
+}
+
+/** Members of older versions would let a script do everything. */
+function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): string | undefined {
+  const { user } = session;
+  if (user?.limits === undefined) return undefined;
+  if (!batch.commands.some((args) => ownNames.find(args)?.isScript)) return undefined;
+  ports.cluster.members.requireAll('users', 'a script of a user with limits');
+  if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
+    ports.cluster.members.requireAll('database-acls', 'a script of a user with a db= rule');
+  }
+  // Members without that capability also mistake byte 0xA0 in a selector for a space.
+  if (user.limits.selectors.length > 1 && user.permissions.includes('\xa0')) {
+    ports.cluster.members.requireAll(
+      'database-acls',
+      'a script of a user with non-ASCII selectors',
+    );
+  }
+  return user.permissions;
+}
+
+function keepSource({ ownNames, scripts }: Call, args: readonly Buffer[]): void {
+  const [, source] = args;
+  if (source !== undefined && ownNames.find(args)?.row.takesSource) scripts.keepSource(source);
+}
+
+interface Sending {
+  readonly call: Call;
+  readonly body: Buffer;
+  readonly ticket: Ticket;
+}
+
+/** `times`: how often it may still be sent anew. */
+function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<Buffer> {
+  sending.call.ports.cluster.holdBack.watch(sending.ticket, answer);
+  if (!isLater(answer) || times === 0) return answer;
+  return answer.then(undefined, (error: unknown) => {
+    if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
+    return sendLater(sending, error, times - 1);
+  });
+}
+
+function mayRepeat(sending: Sending, error: RedisError): boolean {
+  if (!(error instanceof Unanswered)) return error.code === 'not-coordinator';
+  return !error.mayHaveHappened || onlyReads(sending);
+}
+
+function onlyReads({ call, body }: Sending): boolean {
+  return decodeBatch(body).commands.every((args) => call.ownNames.find(args)?.mayWrite === false);
+}
+
+/**
+ * In its turn, to where it is to be run by then. `error`: what it fails with if it is not sent;
+ * `apart`: where it goes if no node can run it as a unit.
+ */
+function sendLater(
+  sending: Sending,
+  error: RedisError,
+  times: number,
+  apart?: PeerRef,
+): Later<Buffer> {
+  const { call, body, ticket } = sending;
+  const { ports } = call;
+  const fail = (): never => {
+    throw error;
+  };
+  const send = (): Later<Buffer> => {
+    if (ports.health.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
+    const { db, watched, commands } = decodeBatch(body);
+    const used = flatOf(commands, (args) => keysOf(call, args));
+    const best = ports.keyspace.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
+    const node = best === 'several' ? (apart ?? fail()) : best;
+    if (node !== 'here') return ports.cluster.delegate(node.peer, body);
+    return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
+  };
+  return ports.cluster.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
+}
+
+/** The session in which a batch of another node runs. */
+export function sessionOfPeer({ system }: Pick<Ports, 'system'>): Session {
+  const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
+  session.authenticated = true;
+  session.isElsewhere = true;
+  return session;
+}
+
+function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] {
+  return ownNames.find(args)?.keysOf(args) ?? [];
+}
+
+function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
+  const { notifier, ports, session } = call;
+  try {
+    const reader = new ByteReader('an answer', copied(body));
+    const reply = readReply(reader, ports.health.goesOn);
+    if (watch !== undefined) {
+      const keys = listOf(reader, () => reader.bytes(reader.varint()));
+      notifier.caches.readElsewhere(watch, keys);
+    }
+    while (!reader.isAtEnd) {
+      const label = reader.bytes(reader.varint());
+      session.expects(ports.keyspace.parcels.received(label, askedAtMs));
+    }
+    return reply;
+  } catch (error) {
+    if (!(error instanceof CodecError)) throw error;
+    throw new RedisError(
+      `UNCERTAIN the answer of the coordinator cannot be read: ${error.message}`,
+    );
+  }
+}
+
+/** The other side: fills the fresh session of `call` and runs EXEC on it. The body is borrowed. */
+export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
+  const { session, ownNames } = call;
+  const batch = decodeBatch(copied(body));
+  session.db = batch.db;
+  session.r = batch.r;
+  session.w = batch.w;
+  session.parcels = [];
+  if (batch.reportsReads === true) session.caching = collectingReads();
+  session.queue = batch.commands.map((args) => queuedCommand(ownNames, args));
+  session.queueMayStop = batch.mayStop === true;
+  session.isCountedElsewhere = batch.isCounted === true;
+  if (batch.rules !== undefined) session.user = call.ports.connections.users.visitor(batch.rules);
+  for (const watched of batch.watched) {
+    session.watched.set(keyText(watched.db, watched.key), watched);
+  }
+  const exec = ownNames.find(execRequest);
+  assert(exec !== undefined, 'the table has EXEC');
+  return after(exec.runUncounted(call, []), (reply) => {
+    if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
+    return after(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
+  });
+}
+
+function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
+  const { parcels = [] } = session;
+  const encoded = encodeReply(
+    reply,
+    ports.health.goesOn,
+    ports.cluster.members.allCan('repeated-values'),
+  );
+  const readKeys = session.caching?.collected;
+  if (parcels.length === 0 && readKeys === undefined) return encoded;
+  const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
+  if (readKeys !== undefined) writeReadKeys(writer, readKeys);
+  for (const { label } of parcels) writer.text(label);
+  return writer.done();
+}
+
+/** The sender has checked the same, by its version of the table. */
+function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
+  const entry = commands.find(args);
+  if (entry === undefined || !(entry.row.ofMembers || isOfRing({ entry, args }))) {
+    throw new RedisError(unknownCommand(args));
+  }
+  if (!entry.accepts(args.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
+  return { entry, args };
+}
+
+/** Whether the command means the same on every node: it speaks of keys, and of nothing else. */
+export function mayTravel({ entry, args }: QueuedCommand): boolean {
+  const { keys, keyCountAt, keysBehind } = entry.row;
+  return (keys ?? keyCountAt ?? keysBehind) !== undefined && entry.pathOf(args) !== 'local';
+}
+
+const ofAllKeys = new Set([
+  ...['select', 'flushdb', 'flushall', 'dbsize', 'keys', 'scan', 'randomkey'],
+  ...['publish', 'spublish'],
+]);
+
+/** As `mayTravel`, with those that name no key, but act on the ring or on the commands behind. */
+export function isOfRing(command: QueuedCommand): boolean {
+  const { row, fullName } = command.entry;
+  return mayTravel(command) || row.group === 'scripting' || ofAllKeys.has(fullName);
+}
+
+export function encodeBatch(batch: DelegatedBatch): Buffer {
+  const { db, r = 0, w = 0, watched, commands, mayStop, isCounted, rules } = batch;
+  const writer = new ByteWriter(usualBytes).byte(db).varint(r).varint(w);
+  writer.varint(watched.length);
+  for (const { db: watchedDb, key, version } of watched) {
+    writer.byte(watchedDb).text(key).text(Buffer.from(version));
+  }
+  writer.varint(commands.length);
+  for (const args of commands) {
+    writer.varint(args.length);
+    for (const argument of args) writer.text(argument);
+  }
+  const sign = mayStop === true ? signs.mayStop : isCounted === true ? signs.isCounted : 0;
+  const flags = batch.reportsReads === true ? sign | reportsReadsFlag : sign;
+  if (flags > 0 || rules !== undefined) writer.byte(flags);
+  if (rules !== undefined) writer.text(Buffer.from(rules, 'latin1'));
+  return writer.done();
+}
+
+/** Keys and arguments are views of `source`. */
+export function decodeBatch(source: Buffer): DelegatedBatch {
+  const reader = new ByteReader('a batch', source);
+  const text = () => reader.bytes(reader.varint());
+  try {
+    const db = reader.byte();
+    const r = reader.varint() || undefined;
+    const w = reader.varint() || undefined;
+    const watched = listOf(reader, () => ({
+      db: reader.byte(),
+      key: text(),
+      version: text().toString(),
+    }));
+    const commands = listOf(reader, () => listOf(reader, text));
+    const flags = reader.isAtEnd ? 0 : reader.byte();
+    const sign = flags & ~reportsReadsFlag;
+    const rules = reader.isAtEnd ? undefined : text().toString('latin1');
+    reader.finish();
+    const mayStop = sign === signs.mayStop;
+    const batch = { db, r, w, watched, commands, mayStop, isCounted: sign > 0, rules };
+    return flags === sign ? batch : { ...batch, reportsReads: true };
+  } catch (error) {
+    if (!(error instanceof CodecError)) throw error;
+    throw new RedisError(`ERR ${error.message}`);
+  }
+}
+
+function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
+  const count = reader.varint();
+  reader.need(count);
+  const items: T[] = [];
+  for (let index = 0; index < count; index += 1) items.push(readOne());
+  return items;
+}
+
+// Client-side caching for scripts and transactions that another node executes. Only that node knows
+// which keys were read, so it lists them in its answer, and the client's node tracks them.
+
+/**
+ * Returns true if the executing node has to report the keys that it reads. Older members cannot, so
+ * during an upgrade the declared keys are tracked instead.
+ */
+function prepareTracking(
+  { session, ownNames, notifier, ports }: Call,
+  commands: readonly (readonly Buffer[])[],
+  isCounted: boolean,
+): boolean {
+  if (!tracksReads(session)) return false;
+  for (const args of commands) {
+    const entry = ownNames.find(args);
+    if (entry === undefined) continue;
+    // A command that this node counts has had its keys tracked by `CommandEntry.run`.
+    if (!entry.isScript && (isCounted || !entry.row.flags.includes('readonly'))) continue;
+    if (ports.cluster.members.allCan('read-reports')) return true;
+    notifier.caches.reads(session, entry.keysOf(args));
+  }
+  return false;
+}
+
+/** The tracking state of the session that executes a forwarded batch. */
+function collectingReads(): Caching {
+  const collected = new Set<string>();
+  return { mode: 'default', prefixes: [], noLoop: false, redirect: 0, next: undefined, collected };
+}
+
+function writeReadKeys(writer: ByteWriter, keys: ReadonlySet<string>): void {
+  writer.varint(keys.size);
+  for (const key of keys) writer.text(fromMapKey(key));
+}

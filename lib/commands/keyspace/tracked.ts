@@ -1,0 +1,142 @@
+/**
+ * Reads and writes with the contexts of a client: those that it gives itself (DYN.PUT, DYN.DEL),
+ * and those that its connection remembers (DYN.CONTEXT TRACK).
+ */
+import { own } from '../../base/bytes.ts';
+import { after, type Later } from '../../base/later.ts';
+import { emptyRecord, type Record, type VersionVector } from '../../model/causal/record.ts';
+import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
+import { holdsCollection, visible } from '../../model/causal/visible.ts';
+import type { Update, Visible } from '../../model/strings/update.ts';
+import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { Key } from '../../replication/transactions/unit.ts';
+import { type Call, wallMsOf } from '../core/command.ts';
+import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
+import type { SeenContexts } from '../session/seen-contexts.ts';
+import { noteWrite, notify } from './key-notes.ts';
+
+/** Deletes exactly what the context has seen (DYN.DEL). Returns the new context. */
+export function removeCovered(
+  call: Call,
+  target: Key,
+  context: VersionVector,
+  events?: readonly KeyEvent[],
+): Later<VersionVector> {
+  const { w } = call.session;
+  const request = { context, value: undefined, expireAtMs: 0 };
+  return put(call, target, w === undefined ? request : { ...request, w }, events);
+}
+
+/** A write with a context of the client's. */
+export function put(
+  call: Call,
+  { db, key }: Key,
+  request: PutRequest,
+  events: readonly KeyEvent[] = [request.value === undefined ? keyEvents.del : keyEvents.set],
+): Later<VersionVector> {
+  noteWrite(call, db, key, request.w);
+  const done = call.coordinator.put(db, key, request);
+  if (!call.notifier.isOn) return done;
+  const owned = own(key);
+  return after(done, (seen) => {
+    notify(call, db, owned, events);
+    return seen;
+  });
+}
+
+export function trackedRead(
+  call: Call,
+  key: Buffer,
+  contexts: SeenContexts,
+): Later<Visible | undefined> {
+  const { session, coordinator } = call;
+  const { db, r } = session;
+  const target = { db, key: own(key) };
+  return contexts.inOrder(() => {
+    contexts.admit(target);
+    const record = coordinator.readRecord(db, target.key, r === undefined ? {} : { r });
+    return after(record, (found) => {
+      contexts.remember(target, found?.vv ?? nothingSeen);
+      return found && visible(found, wallMsOf(call));
+    });
+  });
+}
+
+/** A write that was refused (NX, XX, ...) shows the client nothing, so it changes no memory. */
+export function trackedUpdate(
+  call: Call,
+  target: Key,
+  change: Update,
+  contexts: SeenContexts,
+): Later<UpdateResult> {
+  const { w } = call.session;
+  const readsOld = change.kind === 'set' && change.readsOld === true;
+  const plainSet = change.kind === 'set' && change.condition === undefined && !readsOld;
+  contexts.admit(target);
+  const context = plainSet ? contexts.recall(target) : undefined;
+  const options = { ...(w !== undefined && { w }), ...(context !== undefined && { context }) };
+  return after(call.coordinator.update(target.db, target.key, change, options), (result) => {
+    if (result.applied || readsOld) contexts.remember(target, result.vv);
+    return result;
+  });
+}
+
+/** Deletes what the connection has seen of the key; a key that it has never seen, as others do. */
+export function trackedRemove(
+  call: Call,
+  key: Buffer,
+  deletion: Deletion,
+  contexts: SeenContexts,
+): Later<Visible | undefined> {
+  const { db } = call.session;
+  noteWrite(call, db, key);
+  const target = { db, key: own(key) };
+  return contexts.inOrder(() => {
+    const context = contexts.recall(target);
+    return context === undefined
+      ? after(trackedUpdate(call, target, deletion, contexts), shownBefore)
+      : removeSeen(call, target, { deletion, context, contexts });
+  });
+}
+
+export type Deletion = Extract<Update, { kind: 'delete' }>;
+
+export function shownBefore({ before }: UpdateResult): Visible | undefined {
+  return before;
+}
+
+interface Removal {
+  readonly deletion: Deletion;
+  /** What the connection has seen of the key. */
+  readonly context: VersionVector;
+  readonly contexts: SeenContexts;
+}
+
+/** Deletes what the connection has seen, holding the key between the look and the delete. */
+function removeSeen(call: Call, target: Key, removal: Removal): Later<Visible | undefined> {
+  const { db, key } = target;
+  const removed = call.coordinator.exclusive(db, [key], (inside) =>
+    after(inside.readRecord(db, key), (record = emptyRecord) => ({
+      done: removeFrom(record, { ...call, coordinator: inside }, target, removal),
+    })),
+  );
+  return after(removed, ({ done }) => done);
+}
+
+/** The context knows nothing of elements, so a collection is deleted as it always is. */
+function removeFrom(
+  record: Record,
+  call: Call,
+  target: Key,
+  { deletion, context, contexts }: Removal,
+): Later<Visible | undefined> {
+  if (holdsCollection(record)) {
+    return after(trackedUpdate(call, target, deletion, contexts), shownBefore);
+  }
+  const siblings = record.siblings.filter(({ dot }) => covered(context, dot));
+  const shown = visible({ vv: context, siblings }, wallMsOf(call));
+  return after(removeCovered(call, target, context), (seen) => {
+    contexts.remember(target, seen);
+    return shown;
+  });
+}

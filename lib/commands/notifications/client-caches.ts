@@ -1,0 +1,337 @@
+/**
+ * Client-side caching: which clients keep what they have read, and are told when it changes.
+ *
+ * By default the node remembers the keys that a client reads, and tells it once when one of them
+ * changes; in broadcast mode a client hears of every key with its prefixes, of those that change
+ * together in one message for each prefix. Over a ring a node with such clients has the other
+ * members send it the keys that they change, and hears that all have changed where some of that may
+ * have been lost (cluster/pubsub/ring-peers.ts) or never told (`untold-changes.ts`).
+ *
+ * Invariant: an answer that was read before a change leaves before the news of that change, so a
+ * client never keeps an old value for good.
+ */
+import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { after, isExpected, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import { LinkedMap } from '../../base/linked-map.ts';
+import type { System, Timers } from '../../base/runtime/ports.ts';
+import { allChanged, changesTopic } from '../../cluster/pubsub/channels.ts';
+import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { Subscriber } from '../../cluster/pubsub/topics.ts';
+import { PushReply, type Reply } from '../../redis/resp/reply.ts';
+import type { Client, Clients } from '../session/clients.ts';
+import type { Caching, Session } from '../session/session.ts';
+import { isSubscribed } from '../session/session.ts';
+import type { Settings } from '../settings/settings.ts';
+
+/** Where clients of RESP2 listen for a client that redirects to them. */
+const invalidateChannel = Buffer.from('__redis__:invalidate');
+/** What follows it runs as soon as the present turn is over. */
+const turnOver = Promise.resolve();
+const noPrefix: readonly Buffer[] = [Buffer.alloc(0)];
+
+/** How many keys are evicted in one event-loop tick after the limit was lowered. */
+const evictionsPerTick = 10_000;
+/** A `ChangeWatch` that sees more keys change assumes that all keys have. */
+const watchedChangesMax = 10_000;
+
+/** The keys that changed while another node was reading on behalf of a client. */
+export interface ChangeWatch {
+  readonly clientId: number;
+  /** The value is true if the client has already been sent an invalidation for the key. */
+  changed: Map<string, boolean> | 'all';
+}
+
+interface Change {
+  readonly key: Buffer;
+  /** Left out: several clients, one of another node, or none. */
+  readonly by: Session | undefined;
+}
+
+interface ClientCachesDependencies {
+  readonly clients: Clients;
+  readonly pubsub: PubSub;
+  readonly settings: Settings;
+  readonly system: System;
+}
+
+export class ClientCaches implements Subscriber {
+  readonly #clients: Clients;
+  readonly #settings: Settings;
+  readonly #pubsub: PubSub;
+  readonly #timers: Timers;
+  /** Ids of clients, by the keys that they have read. */
+  readonly #readers = new LinkedMap<string, Set<number>>();
+  readonly #tracking = new Map<number, Client>();
+  /** By the id of a client: what takes back its `onLeave`. */
+  readonly #stays = new Map<number, () => void>();
+  /** Whether other members are to send their changes, and when all of them do. */
+  #isListening = false;
+  #heard: Later<void> = undefined;
+  /** Clients in broadcast mode. */
+  readonly #broadcast = new Set<Client>();
+  /** They hear of these when the turn is over. */
+  #changed = new Map<string, Change>();
+  readonly #watches = new Set<ChangeWatch>();
+  #itemCount = 0;
+  #isEvictionScheduled = false;
+
+  constructor({ clients, settings, pubsub, system }: ClientCachesDependencies) {
+    this.#clients = clients;
+    this.#settings = settings;
+    this.#pubsub = pubsub;
+    this.#timers = system.timers;
+    settings.onChange('tracking-table-max-keys', () => this.#forgetBeyondLimit());
+  }
+
+  /** The tracked keys, the pairs of key and reader, and the distinct BCAST prefixes. */
+  totals(): { readonly keys: number; readonly items: number; readonly prefixes: number } {
+    const prefixes = [...this.#broadcast].flatMap(({ session }) => session.caching?.prefixes ?? []);
+    return {
+      keys: this.#readers.size,
+      items: this.#itemCount,
+      prefixes: new Set(prefixes.map(mapKey)).size,
+    };
+  }
+
+  /** How many clients keep what they read, or hear of all. */
+  get count(): number {
+    return this.#tracking.size;
+  }
+
+  /** How many clients are remembered as readers of the key. */
+  readersOf(key: Buffer): number {
+    return this.#readers.get(mapKey(key))?.size ?? 0;
+  }
+
+  /** Whether changes have to be told, here or to other members. */
+  get isOn(): boolean {
+    return this.#tracking.size > 0 || this.#pubsub.topics.has('changes');
+  }
+
+  /** Settles once the changes of all members that are up arrive. */
+  begin(client: Client, caching: Caching): Later<void> {
+    const { session } = client;
+    if (session.caching === undefined) {
+      const stays = session.onLeave(() => this.end(client));
+      this.#stays.set(session.id, stays);
+    }
+    session.caching = caching;
+    this.#tracking.set(session.id, client);
+    if (caching.mode === 'bcast') this.#broadcast.add(client);
+    if (!this.#isListening) {
+      this.#isListening = true;
+      this.#heard = this.#pubsub.subscribe('changes', [changesTopic], this, () => false);
+    }
+    return this.#heard;
+  }
+
+  end(client: Client): void {
+    const { session } = client;
+    session.caching = undefined;
+    this.#stays.get(session.id)?.();
+    this.#stays.delete(session.id);
+    this.#broadcast.delete(client);
+    if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
+    this.#clearReaders();
+    // Another client may begin while the subscription of the last one is still told around.
+    void after(this.#heard, () => {
+      if (this.#tracking.size > 0 || !this.#isListening) return;
+      this.#isListening = false;
+      this.#pubsub.unsubscribe('changes', [changesTopic], this);
+    });
+  }
+
+  /** A command that only reads begins. The keys are borrowed. */
+  reads(session: Session, keys: readonly Buffer[]): void {
+    if (!tracksReads(session)) return;
+    const collected = session.caching?.collected;
+    for (const key of keys) {
+      if (collected === undefined) this.#add(mapKey(key), session.id);
+      else collected.add(mapKey(key));
+    }
+    this.#forgetBeyondLimit(keys.length);
+  }
+
+  isReader({ id }: Session, key: Buffer): boolean {
+    return this.#readers.get(mapKey(key))?.has(id) === true;
+  }
+
+  /** Records changes until `answer` arrives or fails. */
+  watch({ id }: Session, answer: Later<unknown>): ChangeWatch {
+    const watch = { clientId: id, changed: new Map<string, boolean>() };
+    this.#watches.add(watch);
+    const end = (): void => void this.#watches.delete(watch);
+    outcomeOf(() => answer, end, end);
+    return watch;
+  }
+
+  /**
+   * Tracks keys that another node read for the client. A change can be announced before that node
+   * answers, so a key that changed during `watch` is invalidated right after the reply instead.
+   */
+  readElsewhere({ clientId: id, changed }: ChangeWatch, keys: readonly Buffer[]): void {
+    const client = this.#tracking.get(id);
+    if (client === undefined) return;
+    for (const key of keys) {
+      const text = mapKey(key);
+      const wasTold = changed === 'all' ? false : changed.get(text);
+      // On a redirect connection, the earlier invalidation was not ordered after the reply.
+      const isRedirected = client.session.caching?.redirect !== 0;
+      if (wasTold === undefined) this.#add(text, id);
+      else if (!wasTold || isRedirected) this.#tell(client, [key]);
+    }
+    this.#forgetBeyondLimit(keys.length);
+  }
+
+  #add(text: string, id: number): void {
+    const readers = this.#readers.get(text) ?? new Set();
+    const before = readers.size;
+    if (before === 0) this.#readers.set(text, readers);
+    // Disconnected readers of a key that never changes would otherwise accumulate.
+    if (before >= 2 * this.#tracking.size) {
+      for (const reader of readers) if (!this.#tracking.has(reader)) readers.delete(reader);
+    }
+    readers.add(id);
+    this.#itemCount += readers.size - before;
+  }
+
+  #clearReaders(): void {
+    this.#readers.clear();
+    this.#itemCount = 0;
+  }
+
+  /**
+   * A client of this node changed a key, or the key expired. `isUnread` means that the client was
+   * not tracking the key when it wrote, so any value that it has read since includes the change.
+   */
+  changed(key: Buffer, by: Session | undefined, isUnread = false): void {
+    this.#pubsub.sendElsewhere('changes', changesTopic, Buffer.concat([Buffer.of(0), key]));
+    this.#invalidate(key, by, isUnread);
+  }
+
+  /** A database was emptied. */
+  flushed(): void {
+    this.#pubsub.sendElsewhere('changes', changesTopic, allChanged);
+    this.#invalidateAll();
+  }
+
+  /** From another member. */
+  push(message: Reply): void {
+    if (!Buffer.isBuffer(message)) return;
+    if (message[0] === allChanged[0]) this.#invalidateAll();
+    else this.#invalidate(message.subarray(1), undefined);
+  }
+
+  #invalidate(key: Buffer, by: Session | undefined, isUnread = false): void {
+    const text = mapKey(key);
+    const exceptId = isUnread || by?.caching?.noLoop === true ? by?.id : undefined;
+    for (const watch of this.#watches) {
+      const { clientId, changed } = watch;
+      if (changed === 'all' || changed.has(text)) continue;
+      changed.set(text, clientId !== exceptId && this.#readers.get(text)?.has(clientId) === true);
+      if (changed.size > watchedChangesMax) watch.changed = 'all';
+    }
+    this.#tellReaders(key, text, exceptId);
+    if (this.#broadcast.size === 0) return;
+    if (this.#changed.size === 0) void turnOver.then(() => this.#tellChanged());
+    const before = this.#changed.get(text);
+    const isByOne = before === undefined || before.by === by;
+    this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
+  }
+
+  /** The client `exceptId` is not told. It stays a reader: it may have read the new value. */
+  #tellReaders(key: Buffer, text: string, exceptId: number | undefined): void {
+    const readers = this.#readers.get(text);
+    if (readers === undefined) return;
+    this.#readers.delete(text);
+    this.#itemCount -= readers.size;
+    for (const id of readers) {
+      const client = this.#tracking.get(id);
+      // A client that has switched to BCAST still has entries from its previous mode.
+      if (client === undefined || this.#broadcast.has(client)) continue;
+      if (id === exceptId) this.#add(text, id);
+      else this.#tell(client, [key]);
+    }
+  }
+
+  #tellChanged(): void {
+    const changes = [...this.#changed.values()].sort((a, b) => a.key.compare(b.key));
+    this.#changed = new Map();
+    for (const client of this.#broadcast) {
+      const { prefixes = [], noLoop = false } = client.session.caching ?? {};
+      const heard = noLoop ? changes.filter(({ by }) => by !== client.session) : changes;
+      for (const prefix of prefixes.length === 0 ? noPrefix : prefixes) {
+        const keys = heard.map(({ key }) => key).filter((key) => hasPrefix(key, prefix));
+        if (keys.length > 0) this.#tell(client, keys);
+      }
+    }
+  }
+
+  #invalidateAll(): void {
+    this.#clearReaders();
+    for (const client of this.#tracking.values()) this.#tell(client, null);
+  }
+
+  /** `keys` null: all. */
+  #tell(client: Client, keys: readonly Buffer[] | null): void {
+    const { caching } = client.session;
+    if (caching === undefined) return;
+    const { redirect } = caching;
+    const target = redirect === 0 ? client : this.#clients.byId(redirect);
+    if (target === undefined) {
+      if (client.session.protocol === 3) {
+        client.pushBehind(new PushReply(['tracking-redir-broken', redirect]));
+      }
+    } else if (target.session.protocol === 3) {
+      target.pushBehind(new PushReply(['invalidate', keys]));
+    } else if (redirect !== 0 && isSubscribed(target.session)) {
+      target.pushBehind(new PushReply(['message', invalidateChannel, keys]));
+    }
+  }
+
+  /** As in Redis: the clients forget some key, and so may the node. */
+  #forgetBeyondLimit(evictionsMax: number = evictionsPerTick): void {
+    const keysMax = this.#settings.number('tracking-table-max-keys');
+    if (keysMax === 0) return;
+    const readers = this.#readers;
+    const target = Math.max(keysMax, readers.size - evictionsMax);
+    while (readers.size > target && readers.oldest !== undefined) {
+      const { key } = readers.oldest;
+      this.#tellReaders(fromMapKey(key), key, undefined);
+    }
+    if (readers.size <= keysMax || this.#isEvictionScheduled) return;
+    this.#isEvictionScheduled = true;
+    this.#timers.soon(() => {
+      this.#isEvictionScheduled = false;
+      this.#forgetBeyondLimit();
+    });
+  }
+}
+
+function hasPrefix(key: Buffer, prefix: Buffer): boolean {
+  return key.subarray(0, prefix.length).equals(prefix);
+}
+
+/** True if the keys that the current command reads have to be tracked. */
+export function tracksReads({ caching }: Session): boolean {
+  if (caching === undefined || caching.mode === 'bcast') return false;
+  return caching.mode === 'optin' ? caching.next === 'yes' : caching.next !== 'no';
+}
+
+/**
+ * Resets CLIENT CACHING after the command or transaction that it applies to. A script or EXEC may
+ * read keys until it has executed, and no other command of the connection starts before then.
+ */
+export function resetCachingAfter(
+  session: Session,
+  { fullName, isScript }: { readonly fullName: string; readonly isScript: boolean },
+  reply: Later<Reply>,
+): void {
+  if (session.queue !== undefined || fullName.startsWith('client|')) return;
+  const reset = (): void => {
+    if (session.caching !== undefined) session.caching.next = undefined;
+  };
+  const readsLater = (isScript || fullName === 'exec') && isLater(reply) && !isExpected(reply);
+  if (readsLater) reply.then(reset, reset);
+  else reset();
+}

@@ -1,0 +1,152 @@
+/**
+ * Tells that a key has changed: to clients that keep what they have read (`client-caches.ts`), and
+ * as Redis' keyspace events, messages to channels that are named after the key and the event.
+ * `key-notes.ts` calls it for every write of every command, so a command has nothing to do for its
+ * events; which one a write tells stands in `eventsOf`.
+ *
+ * An event is told by the node that coordinated the write, once the write is there to be read.
+ */
+
+import type { System } from '../../base/runtime/ports.ts';
+import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { Update, UpdateKind } from '../../model/strings/update.ts';
+import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { Clients } from '../session/clients.ts';
+import type { Session } from '../session/session.ts';
+import type { Settings } from '../settings/settings.ts';
+import { ClientCaches } from './client-caches.ts';
+import { UntoldChanges } from './untold-changes.ts';
+
+/** `letter` is that of its class in notify-keyspace-events. */
+export interface KeyEvent {
+  readonly letter: string;
+  readonly name: string;
+}
+
+type UpdateOf = { readonly [U in Update as U['kind']]: U };
+type Events = readonly KeyEvent[];
+
+const generic = (name: string): KeyEvent => ({ letter: 'g', name });
+const string = (name: string): KeyEvent => ({ letter: '$', name });
+
+/** Events of collections, by the letter of their type. */
+export const hashEvent = (name: string): KeyEvent => ({ letter: 'h', name });
+export const setEvent = (name: string): KeyEvent => ({ letter: 's', name });
+export const sortedSetEvent = (name: string): KeyEvent => ({ letter: 'z', name });
+export const listEvent = (name: string): KeyEvent => ({ letter: 'l', name });
+export const streamEvent = (name: string): KeyEvent => ({ letter: 't', name });
+
+export const keyEvents = {
+  del: generic('del'),
+  expire: generic('expire'),
+  renameFrom: generic('rename_from'),
+  renameTo: generic('rename_to'),
+  moveFrom: generic('move_from'),
+  moveTo: generic('move_to'),
+  copyTo: generic('copy_to'),
+  set: string('set'),
+  expired: { letter: 'x', name: 'expired' },
+  new: { letter: 'n', name: 'new' },
+  keymiss: { letter: 'm', name: 'keymiss' },
+} as const satisfies { readonly [name: string]: KeyEvent };
+
+/** What each kind of update tells when it has changed a key. */
+const eventsOf: {
+  readonly [K in UpdateKind]: (update: UpdateOf[K], result: UpdateResult) => Events;
+} = {
+  set: ({ expireAtMs }) =>
+    expireAtMs === 'keep' || expireAtMs === 0 ? [keyEvents.set] : [keyEvents.set, keyEvents.expire],
+  append: () => [string('append')],
+  'set-range': () => [string('setrange')],
+  'set-bit': () => [string('setbit')],
+  increment: () => [string('incrby')],
+  'increment-float': () => [string('incrbyfloat')],
+  expire: (_, { after }) => [after === undefined ? keyEvents.del : keyEvents.expire],
+  persist: () => [generic('persist')],
+  delete: () => [keyEvents.del],
+};
+
+export function eventsOfUpdate<K extends UpdateKind>(
+  update: UpdateOf[K],
+  result: UpdateResult,
+): Events {
+  return eventsOf[update.kind as K](update, result);
+}
+
+/** What the `A` in notify-keyspace-events stands for. */
+export const usualEventClasses = 'g$lshzxetd';
+
+interface NotifierDependencies {
+  readonly clients: Clients;
+  readonly pubsub: PubSub;
+  readonly settings: Settings;
+  readonly system: System;
+  wayChanges(): number;
+}
+
+export class Notifier {
+  readonly caches: ClientCaches;
+  readonly #untold: UntoldChanges;
+  readonly #pubsub: PubSub;
+
+  constructor(ports: NotifierDependencies) {
+    const { settings, pubsub } = ports;
+    this.caches = new ClientCaches(ports);
+    this.#untold = new UntoldChanges(ports, () => this.caches.flushed());
+    this.#pubsub = pubsub;
+    const read = (): void => {
+      const classes = settings.text('notify-keyspace-events').replace('A', usualEventClasses);
+      pubsub.want('events', Buffer.from(classes));
+    };
+    settings.onChange('notify-keyspace-events', read);
+    read();
+  }
+
+  /** False: nothing that happens to a key needs to be told. */
+  get isOn(): boolean {
+    return this.#pubsub.topics.has('events') || this.caches.isOn;
+  }
+
+  /** The classes that any member wants: a client that listens there hears of all nodes' writes. */
+  #classes(): string {
+    let classes = '';
+    for (const { name } of this.#pubsub.topics.of('events')) classes += name.toString('latin1');
+    return classes;
+  }
+
+  tells({ letter }: KeyEvent): boolean {
+    return this.#classes().includes(letter);
+  }
+
+  /** `by`: the client that changed it; undefined: it has expired. See `ClientCaches.changed`. */
+  changed(
+    db: number,
+    key: Buffer,
+    events: Events,
+    by: Session | undefined,
+    isUnread = false,
+  ): void {
+    this.tell(db, key, events);
+    if (this.caches.isOn) this.caches.changed(key, by, isUnread);
+  }
+
+  /** Keys may have changed without being told, in this way. */
+  mayMiss(change: 'uncertainWrite' | 'expiryLeftToOthers'): void {
+    if (this.caches.isOn) this.#untold[change]();
+  }
+
+  /** `key` is borrowed for the call. */
+  tell(db: number, key: Buffer, events: Events): void {
+    const classes = this.#classes();
+    for (const { letter, name } of events) {
+      if (!classes.includes(letter)) continue;
+      if (classes.includes('K')) {
+        const channel = Buffer.concat([Buffer.from(`__keyspace@${db}__:`), key]);
+        this.#pubsub.publish('channel', channel, Buffer.from(name));
+      }
+      if (classes.includes('E')) {
+        this.#pubsub.publish('channel', Buffer.from(`__keyevent@${db}__:${name}`), key);
+      }
+    }
+  }
+}

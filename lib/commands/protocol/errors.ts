@@ -1,0 +1,125 @@
+/**
+ * Converts failures of commands into replies. Handlers throw (or their Later fails with) a
+ * RedisError, whose text is the reply; the storage throws StoreErrors, which get a clear text here.
+ * Any other error is a bug of this program and stops the node.
+ */
+
+import { withoutPrefix } from '../../base/error-codes.ts';
+import { isUnavailable, RedisError, StoreError, type StoreErrorCode } from '../../base/errors.ts';
+import { ErrorReply } from '../../redis/resp/reply.ts';
+
+export const noAuth = 'NOAUTH Authentication required.';
+export const notInMulti = 'ERR Command not allowed inside a transaction';
+export const abortedByErrors = 'EXECABORT Transaction discarded because of previous errors.';
+export const clusterDisabled = 'ERR This instance has cluster support disabled';
+
+/** The error of commands that need a second database. */
+export function notInCluster(command: string): string {
+  return `ERR ${command} is not allowed in cluster mode`;
+}
+
+export function notWhileSubscribed(command: string): string {
+  return (
+    `ERR Can't execute '${command}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / ` +
+    'RESET are allowed in this context'
+  );
+}
+
+/** Redis cuts what it quotes of an unknown command. */
+const quotedBytesMax = 128;
+
+export function wrongArgumentCount(command: string): string {
+  return `ERR wrong number of arguments for '${command}' command`;
+}
+
+const noReplicas = 'there are no replicas: in a ring each key has N copies';
+
+/** Why a command of Redis is not here. Clients know by "unknown command" to do without it. */
+const leftOut: ReadonlyMap<string, string> = new Map([
+  ['swapdb', 'databases cannot be swapped: each stored key has the number of its own'],
+  ['migrate', 'use DUMP and RESTORE'],
+  ['failover', noReplicas],
+  ['psync', noReplicas],
+  ['sync', noReplicas],
+]);
+
+/** Each argument in quotes with a space behind it, so the text ends in a space, as in Redis. */
+export function unknownCommand(args: readonly Buffer[]): string {
+  let quoted = '';
+  let quotedBytes = 0;
+  for (const argument of args.slice(1)) {
+    if (quotedBytes >= quotedBytesMax) break;
+    const shown = argument.subarray(0, quotedBytesMax - quotedBytes);
+    quoted += `'${shown}' `;
+    quotedBytes += shown.length + 3;
+  }
+  const name = cut(args[0]);
+  const reason = leftOut.get(name.toLowerCase());
+  const text = `ERR unknown command '${name}', with args beginning with: ${quoted}`;
+  return reason === undefined ? text : `${text}(${reason})`;
+}
+
+export function unknownSubcommand(parent: string, subcommand: Buffer | undefined): string {
+  return `ERR unknown subcommand '${cut(subcommand)}'. Try ${parent.toUpperCase()} HELP.`;
+}
+
+/** A subcommand whose options make no sense. */
+export function wrongSubcommand(parent: string, subcommand: Buffer | undefined): string {
+  const name = cut(subcommand);
+  return (
+    `ERR unknown subcommand or wrong number of arguments for '${name}'. ` +
+    `Try ${parent.toUpperCase()} HELP.`
+  );
+}
+
+function cut(text: Buffer | undefined): string {
+  return text?.subarray(0, quotedBytesMax).toString() ?? '';
+}
+
+export const corruptHere = 'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt here';
+
+const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => string } = {
+  locked: dataDirectory,
+  'cannot-open': dataDirectory,
+  format: dataDirectory,
+  corrupt: () => corruptHere,
+  fenced: dataDirectory,
+  unknown: () => 'UNCERTAIN acknowledged by 0 of 1, the disk failed during the write',
+  full: dataDirectory,
+  io: (reason) => `ERR the storage failed to read: ${reason}`,
+  closed: () => 'ERR server is shutting down',
+};
+
+function dataDirectory(reason: string): string {
+  return (
+    `MISCONF Errors writing to the data directory: ${reason}. ` +
+    'Writes are refused until it has been reopened and checked; reads go on'
+  );
+}
+
+/** An error reply from the node that ran a forwarded command. It reaches the client verbatim. */
+export class RelayedError extends RedisError {
+  constructor({ text, code }: ErrorReply) {
+    super(text, code);
+  }
+}
+
+/** Converts an expected failure to a reply. Anything else is a bug, and is rethrown. */
+export function errorReply(error: unknown): ErrorReply {
+  if (error instanceof RedisError) return new ErrorReply(clientText(error), false, error.code);
+  if (!(error instanceof StoreError)) throw error;
+  const text = storeErrorTexts[error.code](error.message);
+  return new ErrorReply(text, false, error.code === 'corrupt' ? 'corrupt' : undefined);
+}
+
+/**
+ * Peers use the prefix CLUSTERDOWN for a single refused request. Clients get UNAVAILABLE, because
+ * their libraries react to CLUSTERDOWN by repeating whole pipelines (`error-prefixes.ts`).
+ */
+function clientText(error: RedisError): string {
+  if (error instanceof RelayedError || !isUnavailable(error)) return error.message;
+  if (error.code === 'not-coordinator') {
+    return 'UNAVAILABLE the coordinator is changing; nothing was written, so it is safe to retry';
+  }
+  return `UNAVAILABLE ${withoutPrefix(error.message)}`;
+}

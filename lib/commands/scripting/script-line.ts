@@ -1,0 +1,152 @@
+import { hasCode, NotCoordinator } from '../../base/errors.ts';
+import { after, Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import type { Call, Handler } from '../core/command.ts';
+import { delegate } from '../forwarding/delegated.ts';
+import { noteWrite } from '../keyspace/key-notes.ts';
+import { copiedAll } from '../protocol/arguments.ts';
+import { RelayedError } from '../protocol/errors.ts';
+import { asUnit, replyOf, untilTurnEnds, within } from '../transactions/together.ts';
+
+/** Scripts that run together at most; fewer if they take long. */
+const togetherMax = 100;
+
+/** The bytes of one client's scripts that may wait. */
+const waitingBytesMax = 1024 * 1024;
+
+interface Kind {
+  /** Runs a script in a unit that has begun. */
+  readonly inside: Handler;
+  /** Runs it as a unit of its own. */
+  readonly alone: Handler;
+}
+
+interface Waiting {
+  readonly kind: Kind;
+  readonly args: readonly Buffer[];
+  readonly keys: readonly Buffer[];
+  readonly answer: Deferred<Reply>;
+  /** When it came, by the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+/** The handler of a command that runs scripts; see `asUnit`. */
+export function inLine(
+  inside: Handler,
+  keysOf: (args: readonly Buffer[]) => readonly Buffer[],
+  apart: Handler,
+): Handler {
+  const kind = { inside, alone: asUnit(inside, keysOf, apart) };
+  return (call, args) => {
+    const { session, ports, unit, settledHere } = call;
+    const mayWait = ports.cluster.severalMembers && session.contexts === undefined;
+    if (unit !== undefined || settledHere || !mayWait) return kind.alone(call, args);
+    const line = session.scripts instanceof ScriptLine ? session.scripts : new ScriptLine();
+    session.scripts = line;
+    if (!line.isRunning) return line.begin(call, kind.alone(call, args));
+    const kept = copiedAll(args);
+    const sinceMs = ports.system.clock.monotonicMs();
+    return line.join({ kind, args: kept, keys: keysOf(kept), answer: new Deferred(), sinceMs });
+  };
+}
+
+class ScriptLine {
+  #waiting: Waiting[] = [];
+  #waitingBytes = 0;
+  /** The first so many have failed together, and run one by one. */
+  #suspects = 0;
+  /** A script is unanswered. */
+  isRunning = false;
+
+  /** Whether another one may come. */
+  get isOpen(): boolean {
+    return this.isRunning && this.#waitingBytes < waitingBytesMax;
+  }
+
+  begin(call: Call, reply: Later<Reply>): Later<Reply> {
+    if (!isLater(reply)) return reply;
+    this.isRunning = true;
+    const goOn = (): void => this.#goOn(call);
+    reply.then(goOn, goOn);
+    return reply;
+  }
+
+  join(script: Waiting): Later<Reply> {
+    this.#waiting.push(script);
+    this.#waitingBytes += bytesOf(script);
+    return script.answer;
+  }
+
+  #goOn(call: Call): void {
+    // What a client had sent when it left does not begin any more.
+    if (call.session.isGone) this.#waiting = [];
+    const scripts = this.#waiting.slice(0, this.#suspects > 0 ? 1 : togetherMax);
+    this.isRunning = scripts.length > 0;
+    if (!this.isRunning) return;
+    const end = (count: number, tell: (answer: Deferred<Reply>, at: number) => void): void => {
+      for (const [at, script] of this.#waiting.splice(0, count).entries()) {
+        this.#waitingBytes -= bytesOf(script);
+        tell(script.answer, at);
+      }
+      this.#suspects = Math.max(0, this.#suspects - count);
+      this.#goOn(call);
+    };
+    const failed = (error: unknown): void => {
+      // One script can abort the whole batch. Nothing was written, so rerun them one by one.
+      const isOfOne = scripts.length > 1 && hasCode(error, 'aborted');
+      if (isOfOne) this.#suspects = scripts.length;
+      end(isOfOne ? 0 : scripts.length, (answer) => answer.fail(error));
+    };
+    const heldUp = scripts.filter(({ sinceMs }) => call.ports.health.stoodStillSince(sinceMs));
+    if (heldUp.length > 0) {
+      end(heldUp.length, (answer) => answer.fail(new NotCoordinator()));
+      return;
+    }
+    outcomeOf(
+      () => runFirst(call, scripts),
+      (replies) => end(replies.length, (answer, at) => answer.settle(replies[at] ?? null)),
+      failed,
+    );
+  }
+}
+
+/** Answers the first ones: as many as fit into a turn. */
+function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply[]> {
+  const { session, ports } = call;
+  const { db, r, w } = session;
+  const alone = (): Later<readonly Reply[]> =>
+    after(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
+  if (scripts.length === 1 || !ports.cluster.members.allCan('script-lines')) return alone();
+  const keys = scripts.flatMap((script) => script.keys);
+  const node = ports.keyspace.units.nodeFor(db, keys);
+  if (node === 'several') return alone();
+  if (node !== 'here') {
+    for (const key of keys) noteWrite(call, db, key);
+    const commands = scripts.map(({ args }) => args);
+    return after(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
+      if (reply instanceof ErrorReply) throw new RelayedError(reply);
+      return Array.isArray(reply) ? reply : scripts.map(() => reply);
+    });
+  }
+  const needs = { keys: keys.map((key) => ({ db, key })), r, w, recipient: session };
+  const inTurn = untilTurnEnds(ports.system, scripts);
+  return ports.keyspace.units.run(
+    needs,
+    (unit) => {
+      const inside = within(call, unit);
+      return inTurn((script) => {
+        unit.nextCommand();
+        return unit.once(() => answerOf(inside, script, 'inside'));
+      });
+    },
+    alone,
+  );
+}
+
+function answerOf(call: Call, script: Waiting | undefined, how: keyof Kind): Later<Reply> {
+  return script === undefined ? null : replyOf(script.kind[how], call, script.args);
+}
+
+function bytesOf({ args }: Waiting): number {
+  return args.reduce((sum, { length }) => sum + length, 0);
+}

@@ -1,0 +1,132 @@
+/**
+ * The keys that a connection has written, for WAIT, which answers how many members hold the key
+ * that the fewest hold. A key that all members hold is forgotten. The number of keys is limited;
+ * further ones may lie in any slot, so WAIT then asks about all slots, until each was seen at all
+ * its owners. The answer is always a lower bound.
+ *
+ * Every connection that writes has one, so it is kept small: a key is one string.
+ */
+import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { Key } from '../../replication/transactions/unit.ts';
+
+export const writtenKeysMax = 1000;
+/** For more keys their slots are asked about first: that takes two messages to each member. */
+const askedSinglyMax = 32;
+const writtenBytesMax = 256 * 1024;
+
+export class WrittenKeys {
+  /** By place: how many members were seen to hold the key since it was last written. */
+  readonly #holders = new Map<string, number>();
+  #bytes = 0;
+  /** The lowest W of keys that there was no room for. */
+  #wOfOthers = Number.POSITIVE_INFINITY;
+  /** With such keys: how many members were seen to hold each slot since the last write. */
+  #holdersOfSlots: Uint8Array | undefined;
+  /** The lowest W of all writes. */
+  #leastW = Number.POSITIVE_INFINITY;
+  /** Counts writes: an answer from before a write says nothing about it. */
+  #writes = 0;
+
+  /** A write of the key begins, which will wait for `w` copies. The key is borrowed. */
+  note(db: number, key: Buffer, w: number): void {
+    this.#leastW = Math.min(this.#leastW, w);
+    this.#holdersOfSlots = undefined;
+    // The slots stand for this key too, and connections that write so many seldom use WAIT.
+    if (w >= this.#wOfOthers) return;
+    const text = `${db}:${mapKey(key)}`;
+    this.#writes += 1;
+    if (this.#holders.has(text)) this.#holders.set(text, 0);
+    else if (this.#holders.size < writtenKeysMax && this.#bytes + text.length <= writtenBytesMax) {
+      this.#holders.set(text, 0);
+      this.#bytes += text.length;
+    } else this.#wOfOthers = w;
+  }
+
+  /** The fewest members that were seen to hold a key, out of `membersCount`. */
+  fewestHolders(membersCount: number): number {
+    let fewest = membersCount;
+    for (const count of this.#holdersOfSlots ?? [this.#wOfOthers]) fewest = Math.min(fewest, count);
+    for (const count of this.#holders.values()) fewest = Math.min(fewest, count);
+    return fewest;
+  }
+
+  /** Asks for the keys and slots that fewer than `enough` were seen to hold. */
+  async ask(coordinator: Coordinator, enough: number, membersCount: number): Promise<void> {
+    const open = (): string[] =>
+      [...this.#holders].filter(([, count]) => count < enough).map(([text]) => text);
+    const texts = open();
+    if (texts.length > askedSinglyMax) await this.#askBySlots(coordinator, texts, membersCount);
+    const asked = open().map((text) => this.#askFor(coordinator, text, membersCount));
+    if (this.#wOfOthers < enough) asked.push(this.#askForOthers(coordinator, enough, membersCount));
+    await Promise.all(asked);
+  }
+
+  async #askForOthers(
+    coordinator: Coordinator,
+    enough: number,
+    membersCount: number,
+  ): Promise<void> {
+    this.#holdersOfSlots ??= new Uint8Array(slotCount).fill(this.#wOfOthers);
+    const holders = this.#holdersOfSlots;
+    const wanted = Math.min(enough, membersCount);
+    const slots = [...holders.keys()].filter((slot) => (holders[slot] ?? 0) < wanted);
+    const counts = slots.length > 0 ? await coordinator.holdersOfSlots(slots, this.#wOfOthers) : [];
+    if (holders !== this.#holdersOfSlots) return;
+    for (const [at, slot] of slots.entries()) {
+      holders[slot] = Math.max(holders[slot] ?? 0, counts[at] ?? 0);
+    }
+    if (holders.some((count) => count < membersCount)) return;
+    this.#holdersOfSlots = undefined;
+    this.#wOfOthers = Number.POSITIVE_INFINITY;
+  }
+
+  async #askBySlots(
+    coordinator: Coordinator,
+    texts: readonly string[],
+    membersCount: number,
+  ): Promise<void> {
+    const writes = this.#writes;
+    const slotsOfKeys = texts.map((text) => slotOf(keyIn(text).key));
+    const slots = [...new Set(slotsOfKeys)].sort((a, b) => a - b);
+    const counts = await coordinator.holdersOfSlots(slots, this.#leastW);
+    if (writes !== this.#writes) return;
+    const bySlot = new Map(slots.map((slot, at) => [slot, counts[at] ?? 0]));
+    for (const [at, text] of texts.entries()) {
+      const count = bySlot.get(slotsOfKeys[at] ?? 0) ?? 0;
+      if (count > (this.#holders.get(text) ?? count)) this.#learn(text, count, membersCount);
+    }
+  }
+
+  async #askFor(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {
+    const writes = this.#writes;
+    const count = await holdersOf(coordinator, text, this.#leastW);
+    if (writes === this.#writes && this.#holders.has(text)) this.#learn(text, count, membersCount);
+  }
+
+  #learn(text: string, count: number, membersCount: number): void {
+    if (count < membersCount) this.#holders.set(text, count);
+    else {
+      this.#holders.delete(text);
+      this.#bytes -= text.length;
+    }
+  }
+}
+
+function keyIn(text: string): Key {
+  const dbEnd = text.indexOf(':');
+  return { db: Number(text.slice(0, dbEnd)), key: fromMapKey(text.slice(dbEnd + 1)) };
+}
+
+/** If no member can be asked, one holder is all that is certain. */
+async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
+  const { db, key } = keyIn(text);
+  try {
+    return await coordinator.holders(db, key, w);
+  } catch (error) {
+    if (error instanceof RedisError) return 1;
+    throw error;
+  }
+}

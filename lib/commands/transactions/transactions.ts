@@ -1,0 +1,176 @@
+/**
+ * MULTI, EXEC, DISCARD, WATCH, UNWATCH: commands are queued by the dispatcher, and EXEC runs them
+ * as one batch (batches.ts). WATCH remembers the version that a read saw; EXEC reads again, inside,
+ * and runs nothing if one differs.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { own } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { after, type Later } from '../../base/later.ts';
+import { flatOf } from '../../base/lists.ts';
+import { timesAnew } from '../../cluster/leadership/succession.ts';
+import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
+import { keyText } from '../../replication/transactions/unit.ts';
+import { noteDenial } from '../acl/denials.ts';
+import { denialsInExec, refusalInExec } from '../acl/permissions.ts';
+import type { Call, Command, QueuedCommand } from '../core/command.ts';
+import { isExecutable } from '../core/command.ts';
+import { refuseUnknownToMembers } from '../forwarding/first-release.ts';
+import { readEach } from '../keyspace/fan-out.ts';
+import { abortedByErrors } from '../protocol/errors.ts';
+import { beforeMessages } from '../pubsub/subscribed.ts';
+import type { Session } from '../session/session.ts';
+import { execWhere } from './batches.ts';
+import { versionNow } from './versions.ts';
+
+/** Keys that one connection may watch at a time. */
+export const watchedKeysMax = 10_000;
+
+function multi({ session }: Call): Reply {
+  if (session.queue !== undefined) throw new RedisError('ERR MULTI calls can not be nested');
+  session.queue = [];
+  return ok;
+}
+
+function discard({ session }: Call): Reply {
+  if (session.queue === undefined) throw new RedisError('ERR DISCARD without MULTI');
+  leaveTransaction(session);
+  return ok;
+}
+
+/** Forgets the queue and what is watched. */
+export function leaveTransaction(session: Session): void {
+  session.queue = undefined;
+  session.queueFailed = false;
+  session.queuedBytes = 0;
+  // Clearing an empty Map makes a new one inside.
+  if (session.watched.size > 0) session.watched.clear();
+}
+
+function watch(call: Call, args: readonly Buffer[]): Later<Reply> {
+  const { session } = call;
+  const { db } = session;
+  if (session.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
+  const keys = args.slice(1).filter((key) => !session.watched.has(keyText(db, key)));
+  if (keys.length === 0) return ok;
+  if (session.watched.size + keys.length > watchedKeysMax) {
+    throw new RedisError(`ERR a connection may watch ${watchedKeysMax} keys: UNWATCH forgets them`);
+  }
+  const owned = keys.map(own);
+  return after(
+    readEach(call, owned, (key) => versionNow(call, db, key)),
+    (versions) => {
+      for (const [index, key] of owned.entries()) {
+        session.watched.set(keyText(db, key), { db, key, version: versions[index] ?? '' });
+      }
+      return ok;
+    },
+  );
+}
+
+function unwatch({ session }: Call): Reply {
+  session.watched.clear();
+  return ok;
+}
+
+function exec(call: Call): Later<Reply> {
+  const { session } = call;
+  const { db, queue, queueFailed } = session;
+  if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
+  const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
+  leaveTransaction(session);
+  if (queueFailed) throw new RedisError(abortedByErrors);
+  assert(queue.every(isExecutable), 'queued commands must come from a command index');
+  // A peer sends a command alone if nothing depends on it.
+  if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports.cluster, queue);
+  const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {
+    const used = flatOf(allowed, ({ entry, args }) => entry.keysOf(args));
+    const batch = { db, watched, queue: allowed, used };
+    const moves = call.settledHere ? 0 : timesAnew;
+    if (!allowed.some(changesSubscriptions)) return execWhere(call, batch, moves);
+    return beforeMessages(call, () => execWhere(call, batch, moves));
+  };
+  const isFree = call.settledHere || session.user?.limits === undefined;
+  return isFree ? run(queue) : runAllowed(call, queue, run);
+}
+
+function changesSubscriptions({ entry }: QueuedCommand): boolean {
+  return entry.notInScripts && entry.row.group === 'pubsub';
+}
+
+/** The rules may have changed since: what they forbid is refused in its place. */
+function runAllowed(
+  call: Call,
+  queue: readonly QueuedCommand[],
+  run: (allowed: readonly QueuedCommand[]) => Later<Reply>,
+): Later<Reply> {
+  const denials = denialsInExec(call, queue);
+  const refusals = queue.map(({ entry }, at) => {
+    const denial = denials[at];
+    if (denial === undefined) return undefined;
+    noteDenial(call, entry, denial, 'multi');
+    return new ErrorReply(refusalInExec(denial));
+  });
+  return after(run(queue.filter((_, at) => refusals[at] === undefined)), (reply) => {
+    if (!Array.isArray(reply)) return reply;
+    const replies: IterableIterator<Reply> = reply.values();
+    return refusals.map((refusal) => refusal ?? replies.next().value ?? null);
+  });
+}
+
+export const transactionCommands: readonly Command[] = [
+  {
+    name: 'multi',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    overlaps: 'when decided',
+    group: 'transactions',
+    since: '1.2.0',
+    summary: 'Mark the start of a transaction block',
+    syntax: '',
+    handler: multi,
+  },
+  {
+    name: 'exec',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'skip_slowlog'],
+    overlaps: 'when decided',
+    group: 'transactions',
+    since: '1.2.0',
+    summary: 'Execute all commands issued after MULTI',
+    syntax: '',
+    handler: exec,
+  },
+  {
+    name: 'discard',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    group: 'transactions',
+    since: '2.0.0',
+    summary: 'Discard all commands issued after MULTI',
+    syntax: '',
+    handler: discard,
+  },
+  {
+    name: 'watch',
+    arity: -2,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    keys: { first: 1, last: -1, step: 1 },
+    group: 'transactions',
+    since: '2.2.0',
+    summary: 'Watch the given keys to determine execution of the MULTI/EXEC block',
+    syntax: 'key [key ...]',
+    handler: watch,
+  },
+  {
+    name: 'unwatch',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    group: 'transactions',
+    since: '2.2.0',
+    summary: 'Forget about all watched keys',
+    syntax: '',
+    handler: unwatch,
+  },
+];

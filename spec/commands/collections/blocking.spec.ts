@@ -1,0 +1,49 @@
+import { expect } from 'chai';
+import { RedisError } from '../../../lib/base/errors.ts';
+import { Deferred, nothing } from '../../../lib/base/later.ts';
+import { blocking } from '../../../lib/commands/collections/blocking.ts';
+import type { Call } from '../../../lib/commands/core/command.ts';
+import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
+import { Session } from '../../../lib/commands/session/session.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+const ways: readonly (readonly [string, (client: Session) => void])[] = [
+  ['has gone', (client) => client.leave()],
+  [
+    'sends no more',
+    (client) => {
+      client.mayWait = false;
+    },
+  ],
+];
+const outcomes: readonly (readonly [string, (tried: Deferred<Reply>) => void])[] = [
+  ['finds nothing', (tried) => tried.settle(null)],
+  ['is refused', (tried) => tried.fail(new RedisError('UNAVAILABLE no owner is there'))],
+];
+
+describe('a command that waits for a key', () => {
+  for (const [how, goes] of ways) {
+    for (const [outcome, ends] of outcomes) {
+      it(`does not go on for a client that ${how} when the first try ${outcome}`, async () => {
+        const session = new Session(1, 'client', 'server', 0);
+        const statistics = new Statistics();
+        const waits = { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }) };
+        const ports = { waits, system: new ManualTime().system() };
+        const tried = new Deferred<Reply>();
+        const run = blocking({
+          attempt: () => tried,
+          keysOf: () => [],
+          alone: (args) => args,
+          timeoutOf: () => 0,
+          nothing: null,
+        });
+        const answer = run({ session, statistics, ports } as unknown as Call, []);
+        goes(session);
+        ends(tried);
+        await answer;
+        expect(statistics.blockedClients).to.equal(0);
+      });
+    }
+  }
+});

@@ -1,0 +1,106 @@
+import { expect } from 'chai';
+import { ByteReader } from '../../../lib/base/byte-reader.ts';
+import { longMin } from '../../../lib/base/long-turns.ts';
+import { copiedMax, cratedMax, storeElements } from '../../../lib/commands/collections/elements.ts';
+import type { Call } from '../../../lib/commands/core/command.ts';
+import { setEvent } from '../../../lib/commands/notifications/notifier.ts';
+import { dumped } from '../../../lib/redis/rdb/dump.ts';
+import { PairsReply, type Reply } from '../../../lib/redis/resp/reply.ts';
+import { encodeReply, readReply } from '../../../lib/redis/resp/reply-codec.ts';
+import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
+import { Coordination } from '../../../lib/server/node/coordination.ts';
+import { SimRing } from '../../sim/sim-ring.ts';
+
+const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at}`);
+
+describe('a result of very many elements', () => {
+  function storing(count: number, name: string, allCan: boolean): () => unknown {
+    const call = {
+      ports: { cluster: { severalMembers: true, members: { allCan: () => allCan } } },
+    };
+    const elements = new Array(count).fill([name, '']);
+    const event = setEvent('sunionstore');
+    return () => storeElements(call as unknown as Call, Buffer.from('k'), 'set', elements, event);
+  }
+
+  it('is refused beyond its limits, before anything has changed', () => {
+    expect(storing(cratedMax + 1, '', true)).to.throw(/^ERR at most 2000000 elements can be/);
+    expect(storing(copiedMax + 1, 'x'.repeat(3000), true)).to.throw(/^ERR at most 100000 /);
+    expect(storing(copiedMax + 1, '', false)).to.throw(/^ERR at most 100000 /);
+  });
+
+  it('is stored at all owners', async () => {
+    const ring = await new SimRing(7, { nodes: 3 }).found();
+    await ring.run(0, 'RESTORE', 'many', 0, dumped({ type: 'set', members: names(copiedMax) }));
+    await ring.run(0, 'SADD', 'few', 'm1', 'more');
+    expect(await ring.run(1, 'SUNIONSTORE', 'all', 'many', 'few')).to.equal(copiedMax + 1);
+    const [first = ''] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'all')) as readonly string[];
+    const dead = Number(first.slice(1)) - 1;
+    ring.crash(dead, 'process');
+    await ring.time.advance(1500);
+    expect(await ring.run((dead + 1) % 3, 'SCARD', 'all')).to.equal(copiedMax + 1);
+  });
+});
+
+describe('a removal of most elements', () => {
+  it('leaves the others, and the expiry of their key', async () => {
+    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const members = names(51_000).map((name, score) => [name, score] as const);
+    await ring.run(0, 'RESTORE', 'top', 1e9, dumped({ type: 'sortedSet', members }));
+    expect(await ring.run(1, 'ZREMRANGEBYRANK', 'top', 0, -3)).to.equal(50_998);
+    expect(await ring.run(2, 'ZRANGE', 'top', 0, -1)).to.deep.equal(['m50998', 'm50999']);
+    expect(await ring.run(2, 'TTL', 'top')).to.be.above(0);
+  });
+
+  it('brings nothing back that the other side of a split has removed', async () => {
+    const ring = await new SimRing(10, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+    await ring.run(0, 'RPUSH', 'log', ...names(1100));
+    await ring.time.advance(500);
+    const links = [0, 1].flatMap((node) => [[node, 2] as const, [2, node] as const]);
+    for (const [from, to] of links) ring.cut(from, to);
+    await ring.time.advance(3000);
+    expect(await ring.run(2, 'LREM', 'log', 1, 'm1099')).to.equal(1);
+    expect(await ring.run(0, 'LTRIM', 'log', -3, -1)).to.equal('+OK');
+    for (const [from, to] of links) ring.mend(from, to);
+    await ring.time.advance(10_000);
+    expect(await ring.run(1, 'LRANGE', 'log', 0, -1)).to.deep.equal(['m1097', 'm1098']);
+  });
+});
+
+describe('signs of life', () => {
+  const { goesOn } = Coordination.prototype;
+  afterEach(() => {
+    Coordination.prototype.goesOn = goesOn;
+  });
+
+  it('are given by commands that go through many elements, and not by others', async () => {
+    const ring = await new SimRing(8, { nodes: 1 }).found();
+    const members = names(2 * longMin).map((name, score) => [name, score] as const);
+    const signsOf = async (...args: readonly (string | Buffer)[]): Promise<number> => {
+      let signs = 0;
+      Coordination.prototype.goesOn = () => signs++;
+      expect(String(await ring.run(0, ...args))).not.to.match(/^-/);
+      return signs;
+    };
+    const dump = dumped({ type: 'sortedSet', members });
+    expect(await signsOf('RESTORE', 'z', '0', dump)).to.be.above(longMin);
+    for (const line of [
+      ...['DUMP z', 'ZRANGE z 0 -1', 'ZUNION 1 z', 'ZUNIONSTORE u 1 z', 'ZRANGESTORE r z 0 -1'],
+      ...['SORT z ALPHA STORE l', 'LRANGE l 0 -1'],
+    ]) {
+      expect(await signsOf(...line.split(' ')), line).to.be.above(longMin);
+    }
+    expect(await signsOf('ZRANGE', 'z', '0', '99')).to.equal(0);
+  });
+
+  it('are given while a long reply goes to another node, and to the client', () => {
+    const items = new Array<Reply>(longMin).fill(1);
+    for (const reply of [items, [new PairsReply(items.map((item) => [item, item]))]]) {
+      let signs = 0;
+      const sign = (): number => signs++;
+      const read = readReply(new ByteReader('a reply', encodeReply(reply, sign)), sign);
+      new ReplyWriter(new OutputPages(sign)).write(read, 2);
+      expect(signs).to.equal(3 * longMin);
+    }
+  });
+});

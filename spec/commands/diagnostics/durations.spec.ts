@@ -1,0 +1,25 @@
+import { expect } from 'chai';
+import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
+
+describe('durations of a command', () => {
+  it('overestimate a percentile by at most 1/32', () => {
+    for (let us = 1; us < 2 ** 31; us = Math.ceil(us * 1.02)) {
+      const durations = new Durations();
+      durations.add((us - 0.5) / 1000);
+      expect(durations.percentileUs(0)).to.be.within(us, (us * 33) / 32);
+    }
+  });
+
+  it('report the percentiles of a skewed distribution', () => {
+    const durations = new Durations();
+    for (let call = 0; call < 98; call += 1) durations.add(0.1);
+    durations.add(3);
+    durations.add(50);
+    const shares = [50, 98, 99, 99.9].map((percent) => durations.percentileUs(percent));
+    expect(shares).to.deep.equal([100, 100, 3008, 50_176]);
+  });
+
+  it('are 0 where there were no calls', () => {
+    expect(new Durations().percentileUs(50)).to.equal(0);
+  });
+});

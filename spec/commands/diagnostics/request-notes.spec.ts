@@ -1,0 +1,64 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { RequestNotes } from '../../../lib/commands/diagnostics/request-notes.ts';
+
+const argument = fc.uint8Array({ maxLength: 140 }).map((bytes) => Buffer.from(bytes));
+const request = fc.array(argument, { minLength: 1, maxLength: 40 });
+
+/** As Redis cuts what SLOWLOG shows. */
+function cut(args: readonly Buffer[]): readonly string[] {
+  const shown = args.slice(0, args.length > 32 ? 31 : 32).map((one) => {
+    const rest = one.length > 128 ? `... (${one.length - 128} more bytes)` : '';
+    return one.toString('latin1', 0, 128) + rest;
+  });
+  const more = args.length - shown.length;
+  return more > 0 ? [...shown, `... (${more} more arguments)`] : shown;
+}
+
+function texts(args: readonly Buffer[]): readonly string[] {
+  return args.map((one) => one.toString('latin1'));
+}
+
+describe('request notes', () => {
+  it('show every open request as Redis cuts it, in whatever order they are answered', () => {
+    const requests = fc.array(fc.tuple(request, fc.nat(400)), { maxLength: 600 });
+    fc.assert(
+      fc.property(requests, (given) => {
+        const notes = new RequestNotes();
+        const open = given.map(([args, delay], index) => {
+          const { page } = notes;
+          const at = page.add(args);
+          const expected = cut(args);
+          for (const one of args) one.fill(0);
+          return { page, at, expected, until: index + delay };
+        });
+        for (const { page, at, expected } of open.sort((a, b) => a.until - b.until)) {
+          expect(texts(page.read(at))).to.deep.equal(expected);
+          page.drop();
+        }
+      }),
+      { numRuns: 20 },
+    );
+  });
+
+  it('reuse a page only when none of its notes is open', () => {
+    const notes = new RequestNotes();
+    const long = Array.from({ length: 31 }, () => Buffer.alloc(128, 'x'));
+    const { page: first } = notes;
+    const kept = first.add([Buffer.from('kept')]);
+    for (let count = 0; count < 100; count += 1) {
+      const { page } = notes;
+      page.add(long);
+      page.drop();
+    }
+    expect(texts(first.read(kept))).to.deep.equal(['kept']);
+    expect(notes.page).not.to.equal(first);
+  });
+
+  it('keep nothing of a request alive that was shown', () => {
+    const args = [Buffer.from('SET'), Buffer.from('key')];
+    const shown = new RequestNotes().shown(args);
+    args[1]?.fill('x');
+    expect(texts(shown)).to.deep.equal(['SET', 'key']);
+  });
+});

@@ -1,0 +1,68 @@
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/later.ts';
+import type { Command } from '../../../lib/commands/core/command.ts';
+import { commandTable } from '../../../lib/commands/dispatch/table.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { Frame } from '../../support/fake-ports.ts';
+
+describe('the slow log', () => {
+  const answers: Deferred<Reply>[] = [];
+  const slow: Command = {
+    name: 'slow',
+    arity: 2,
+    flags: ['readonly'],
+    keys: { first: 1, last: 1, step: 1 },
+    group: 'string',
+    since: '0.2.0',
+    summary: 'Wait for the spec',
+    syntax: 'key',
+    handler: () => {
+      const answer = new Deferred<Reply>();
+      answers.push(answer);
+      return answer;
+    },
+  };
+
+  it('shows the latest of many that are answered at about the same time, and counts all', async () => {
+    const frame = new Frame({
+      rows: [...commandTable, slow],
+      directives: [['slowlog-max-len', '3']],
+    });
+    const session = frame.connect();
+    const asked = Array.from({ length: 8 }, (_, index) => frame.run(session, 'SLOW', `k${index}`));
+    await frame.time.advance(50);
+    for (const turn of [3, 4, 1]) {
+      for (const answer of answers.splice(0, turn)) answer.settle(1);
+      await Promise.resolve();
+    }
+    await Promise.all(asked);
+    const entries = (await frame.run(session, 'SLOWLOG GET')) as readonly (readonly unknown[])[];
+    expect(entries.map(([id, , tookUs, args]) => [id, tookUs, args])).to.deep.equal([
+      [7, 50_000, ['SLOW', 'k7']],
+      [6, 50_000, ['SLOW', 'k6']],
+      [5, 50_000, ['SLOW', 'k5']],
+    ]);
+  });
+
+  const requests: readonly (readonly [request: string, shown: string])[] = [
+    ['AUTH secret', 'AUTH (redacted)'],
+    ['AUTH default secret', 'AUTH (redacted) (redacted)'],
+    ['HELLO 3 AUTH default secret', 'HELLO 3 AUTH (redacted) (redacted)'],
+    ['CONFIG SET requirepass secret', 'CONFIG SET requirepass (redacted)'],
+    ['CONFIG SET PrimaryAuth secret timeout 7', 'CONFIG SET PrimaryAuth (redacted) timeout 7'],
+    ['CONFIG SET tls-key-file-pass secret', 'CONFIG SET tls-key-file-pass (redacted)'],
+    [
+      'CONFIG SET proc-title-template pass timeout 7',
+      'CONFIG SET proc-title-template pass timeout 7',
+    ],
+  ];
+  for (const [request, shown] of requests) {
+    it(`shows '${request}' without a password`, async () => {
+      const frame = new Frame({ directives: [['slowlog-log-slower-than', '0']] });
+      const session = frame.connect();
+      await frame.run(session, request);
+      const [entry] = (await frame.run(session, 'SLOWLOG GET 1')) as [[0, 0, 0, string[]]];
+      expect(entry[3].join(' ')).to.equal(shown);
+    });
+  }
+});

@@ -1,0 +1,135 @@
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/later.ts';
+import type { Topic } from '../../../lib/cluster/pubsub/topics.ts';
+import type { Caching } from '../../../lib/commands/session/session.ts';
+import { Frame } from '../../support/fake-ports.ts';
+
+const caching: Caching = {
+  mode: 'default',
+  prefixes: [],
+  noLoop: false,
+  redirect: 0,
+  next: undefined,
+};
+
+describe('clients that keep what they have read', () => {
+  /** A node whose peer takes its time, and how many clients it was told of. */
+  function nodeWithPeer() {
+    const frame = new Frame();
+    const told: { readonly clients: number; readonly taken: Deferred<void> }[] = [];
+    frame.pubsub.join({
+      tell: (topics: readonly Topic[]) => {
+        const taken = new Deferred<void>();
+        told.push({ clients: topics[0]?.wantedCount ?? 0, taken });
+        return taken;
+      },
+      reaches: () => true,
+      settled: () => undefined,
+      send: () => {},
+    });
+    const client = () => {
+      frame.connect();
+      return frame.clients.at(-1) ?? expect.fail('nobody is connected');
+    };
+    return { frame, told, client, caches: frame.dispatcher.notifier.caches };
+  }
+
+  it('are all told of changes from the answer on, the second as the first', async () => {
+    const { told, client, caches } = nodeWithPeer();
+    const answers = [caches.begin(client(), caching), caches.begin(client(), caching)];
+    let count = 0;
+    for (const answer of answers) void Promise.resolve(answer).then(() => (count += 1));
+    await new Promise(setImmediate);
+    expect([count, told.length]).to.deep.equal([0, 1]);
+    told[0]?.taken.settle();
+    await new Promise(setImmediate);
+    expect(count).to.equal(2);
+  });
+
+  it('in broadcast mode hear of what changes together in one message for each prefix', async () => {
+    const frame = new Frame();
+    const [reader, other] = [frame.connect(), frame.connect()];
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX b: PREFIX a: NOLOOP']) {
+      await frame.run(reader, line);
+    }
+    for (const line of ['MULTI', 'SET a:2 1', 'INCR b:1', 'INCR c:1', 'INCR a:1', 'EXEC']) {
+      await frame.run(other, line);
+    }
+    await frame.run(reader, 'SET a:1 1');
+    await frame.run(other, 'SET a:1 1');
+    expect(frame.clients[0]?.messages).to.deep.equal([
+      ['invalidate', ['a:1', 'a:2']],
+      ['invalidate', ['b:1']],
+      ['invalidate', ['a:1']],
+    ]);
+  });
+
+  it('in broadcast mode do not hear of keys that the node forgets for lack of room', async () => {
+    const frame = new Frame();
+    const [listener, reader] = [frame.connect(), frame.connect()];
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST']) await frame.run(listener, line);
+    await frame.run(reader, 'CONFIG SET tracking-table-max-keys 1');
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON', 'GET a', 'GET b']) {
+      await frame.run(reader, line);
+    }
+    const told = frame.clients.map(({ messages }) => messages);
+    expect(told).to.deep.equal([[], [['invalidate', ['a']]]]);
+  });
+
+  it('leave nothing behind, though they go before their peers know of them', async () => {
+    const { frame, told, client, caches } = nodeWithPeer();
+    const [first, second] = [client(), client()];
+    void caches.begin(first, caching);
+    first.session.leave();
+    void caches.begin(second, caching);
+    told[0]?.taken.settle();
+    await new Promise(setImmediate);
+    expect(caches.isOn).to.equal(true);
+    second.session.leave();
+    await new Promise(setImmediate);
+    expect(told.map(({ clients }) => clients)).to.deep.equal([1, 0]);
+    expect(frame.pubsub.topics.has('changes')).to.equal(false);
+    expect(caches.isOn).to.equal(false);
+  });
+
+  it('with NOLOOP hear of the next change of what they have written and read at once', async () => {
+    const frame = new Frame();
+    const [reader, other] = [frame.connect(), frame.connect()];
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON NOLOOP', 'MULTI', 'SET x 1', 'GET x']) {
+      await frame.run(reader, line);
+    }
+    expect(await frame.run(reader, 'EXEC')).to.deep.equal(['+OK', '1']);
+    expect(frame.clients[0]?.messages).to.deep.equal([]);
+    await frame.run(other, 'SET x 2');
+    expect(frame.clients[0]?.messages).to.deep.equal([['invalidate', ['x']]]);
+  });
+
+  it('are forgotten when they have gone, though what they have read never changes', async () => {
+    const frame = new Frame();
+    const read = async () => {
+      const reader = frame.connect();
+      await frame.run(reader, 'CLIENT TRACKING ON');
+      await frame.run(reader, 'GET settings');
+      return reader;
+    };
+    await read();
+    for (let visit = 0; visit < 20; visit += 1) (await read()).leave();
+    const { caches } = frame.dispatcher.notifier;
+    expect(caches.readersOf(Buffer.from('settings'))).to.be.at.most(4);
+  });
+
+  for (const [protocol, told] of [
+    [2, []],
+    [3, [['tracking-redir-broken', 2]]],
+  ] as const) {
+    it(`hear in RESP${protocol} of a listener that has gone: ${told.length} times`, async () => {
+      const frame = new Frame();
+      const [reader] = [frame.connect(), frame.connect()];
+      await frame.run(reader, `HELLO ${protocol}`);
+      await frame.run(reader, 'CLIENT TRACKING ON BCAST REDIRECT 2');
+      frame.clients.pop();
+      await frame.run(reader, 'SET x 1');
+      expect(frame.clients[0]?.messages).to.deep.equal(told);
+    });
+  }
+});

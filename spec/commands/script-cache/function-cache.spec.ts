@@ -1,0 +1,92 @@
+import { expect } from 'chai';
+import { FunctionCache, functionsDb } from '../../../lib/commands/script-cache/function-cache.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+import { MemoryCoordinator } from '../../support/memory-coordinator.ts';
+
+class CountedSearches extends MemoryCoordinator {
+  searches = 0;
+
+  override scan(...args: Parameters<MemoryCoordinator['scan']>) {
+    this.searches += 1;
+    return super.scan(...args);
+  }
+}
+
+describe('the function libraries that a node knows', () => {
+  const time = new ManualTime();
+  let ring: CountedSearches;
+  let functions: FunctionCache;
+  beforeEach(() => {
+    ring = new CountedSearches({ wallMs: () => time.monotonicMs() });
+    functions = new FunctionCache({ atStart: [], keep: () => {} });
+  });
+
+  async function store(name: string, answer: string): Promise<void> {
+    const source = `#!lua name=${name}\nredis.register_function('${name}', function()
+      return '${answer}' end)`;
+    const value = { kind: 'set', bytes: Buffer.from(source), expireAtMs: 0 } as const;
+    await ring.update(functionsDb, Buffer.from(name), value);
+  }
+
+  const remove = async (name: string) =>
+    ring.update(functionsDb, Buffer.from(name), { kind: 'delete' });
+
+  const names = async () => [...(await functions.read(ring, time)).keys()].sort();
+
+  it('are searched for among all keys only if the ring counts others than those known', async () => {
+    expect([await names(), ring.searches]).to.deep.equal([[], 0]);
+    await store('a', '1');
+    functions.changed(['a']);
+    expect([await names(), ring.searches]).to.deep.equal([['a'], 0]);
+    await store('b', '1');
+    expect([await names(), ring.searches]).to.deep.equal([['a', 'b'], 1]);
+    await remove('a');
+    expect([await names(), ring.searches]).to.deep.equal([['b'], 1]);
+    await remove('b');
+    await store('c', '1');
+    expect([await names(), ring.searches]).to.deep.equal([['c'], 2]);
+  });
+
+  it('are read however long that takes', async () => {
+    const source =
+      "#!lua name=a\nfor i = 1, 1e6 do end redis.register_function('a', function() end)";
+    const value = { kind: 'set', bytes: Buffer.from(source), expireAtMs: 0 } as const;
+    await ring.update(functionsDb, Buffer.from('a'), value);
+    let looks = 0;
+    const hurried = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => 1000 * looks++ };
+    expect([...(await functions.read(ring, hurried)).keys()]).to.deep.equal(['a']);
+  });
+
+  it('are not searched for by a call of a known function, whatever the ring counts', async () => {
+    await store('a', '1');
+    await store('b', '1');
+    functions.changed(['a']);
+    expect([...(await functions.read(ring, time, 'a')).keys()]).to.deep.equal(['a']);
+    expect(ring.searches).to.equal(0);
+    expect(functions.current(time, 'a')).not.to.equal(undefined);
+    expect([functions.current(time, 'b'), functions.current(time)]).to.eql([undefined, undefined]);
+    expect((await functions.read(ring, time, 'b')).has('b')).to.equal(true);
+    expect(ring.searches).to.equal(1);
+  });
+
+  it('are compiled once, and anew when their code has changed', async () => {
+    await store('a', '1');
+    const first = (await functions.read(ring, time)).get('a');
+    expect((await functions.read(ring, time)).get('a')).to.equal(first);
+    await store('a', '2');
+    expect((await functions.read(ring, time)).get('a')?.source.toString()).to.include("'2'");
+  });
+
+  it('do not count as current if they changed while they were read', async () => {
+    ring.late = true;
+    const reading = functions.read(ring, time);
+    expect(functions.read(ring, time)).to.equal(reading);
+    functions.changed(['a']);
+    expect(functions.read(ring, time)).not.to.equal(reading);
+    await reading;
+    functions.changed([]);
+    expect(functions.current(time)).to.equal(undefined);
+    await functions.read(ring, time);
+    expect(functions.current(time)).not.to.equal(undefined);
+  });
+});

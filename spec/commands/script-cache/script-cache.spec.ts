@@ -1,0 +1,47 @@
+import { expect } from 'chai';
+import { evaluatedMax, ScriptCache } from '../../../lib/commands/script-cache/script-cache.ts';
+import { sha1 } from '../../../lib/redis/lua/sha1.ts';
+
+describe('the scripts that a node knows', () => {
+  const source = Buffer.from('return 1');
+
+  it('are compiled once, however often and in whatever way they come', () => {
+    const scripts = new ScriptCache();
+    const script = scripts.take(source, 'evaluated');
+    for (const how of ['evaluated', 'loaded', 'evaluated', 'loaded'] as const) {
+      expect(scripts.take(Buffer.from(source), how)).to.equal(script);
+    }
+    scripts.learn(Buffer.from(source));
+    expect(scripts.find(script.sha1)?.script).to.equal(script);
+    expect([scripts.count, scripts.bytes]).to.deep.equal([1, source.length]);
+  });
+
+  it('stay when they were loaded, and else while they are among the last in use', () => {
+    const scripts = new ScriptCache();
+    const loaded = scripts.take(source, 'loaded');
+    const used = scripts.take(Buffer.from('return 2'), 'evaluated');
+    const unused = scripts.take(Buffer.from('return 3'), 'evaluated');
+    for (let n = 0; n < evaluatedMax; n += 1) {
+      scripts.take(Buffer.from(`return 4 -- ${n}`), 'evaluated');
+      scripts.take(Buffer.from('return 2'), 'evaluated');
+    }
+    const known = [loaded, used, unused].map(({ sha1 }) => scripts.find(sha1)?.script);
+    expect(known).to.deep.equal([loaded, used, undefined]);
+  });
+
+  it('are also those that clients have had run at other members, if they can be run', () => {
+    const scripts = new ScriptCache();
+    scripts.keepSource(source);
+    const name = sha1(source);
+    expect([scripts.count, scripts.sourceOf(name)]).to.deep.equal([0, source]);
+    expect(scripts.find(name)?.script).to.equal(scripts.take(source, 'evaluated'));
+    expect(scripts.sourceOf(name)).to.deep.equal(source);
+    const faulty = Buffer.from('return return');
+    scripts.keepSource(faulty);
+    expect(scripts.find(sha1(faulty))).to.equal(undefined);
+    const flushed = Buffer.from('return 2');
+    scripts.keepSource(flushed);
+    scripts.flush();
+    expect(scripts.sourceOf(sha1(flushed))).to.equal(undefined);
+  });
+});

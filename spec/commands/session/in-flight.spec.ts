@@ -1,0 +1,267 @@
+/**
+ * The order of a connection's commands over a ring, where ways differ in speed: a coordinator whose
+ * reads, overwrites and changes each go in a line of their own, against one that is done at once.
+ */
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { Deferred, isLater, type Later, nothing, outcomeOf } from '../../../lib/base/later.ts';
+import type { AccessPath } from '../../../lib/commands/metadata/command-metadata.ts';
+import { KeysInFlight } from '../../../lib/commands/session/in-flight.ts';
+import type { Session } from '../../../lib/commands/session/session.ts';
+import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { Frame, plain } from '../../support/fake-ports.ts';
+
+function words(line: string): Buffer[] {
+  return line.split(' ').map((word) => Buffer.from(word));
+}
+
+/** As a connection does: starts what may start, waits for all earlier replies where it may not. */
+async function pipeline(frame: Frame, session: Session, lines: readonly string[]) {
+  const replies: Later<Reply>[] = [];
+  for (const line of lines) {
+    if (!frame.dispatcher.overlaps(session, words(line))) await Promise.all(replies);
+    const reply = frame.start(session, line);
+    replies.push(frame.dispatcher.overlaps(session, words(line)) ? reply : await reply);
+  }
+  return (await Promise.all(replies)).map(plain);
+}
+
+/** Each path is a line; how many turns the next operation takes comes from `turns`. */
+function lines(turns: readonly number[]): (path: AccessPath) => PromiseLike<void> {
+  const ends = new Map<AccessPath, Promise<void>>();
+  let next = 0;
+  return (path) => {
+    const count = turns[next % turns.length] ?? 0;
+    next += 1;
+    const end = (ends.get(path) ?? Promise.resolve()).then(async () => {
+      for (let turn = 0; turn < count; turn += 1) await new Promise(setImmediate);
+    });
+    ends.set(path, end);
+    return end;
+  };
+}
+
+/** In this turn of the event loop. */
+async function isSettled(reply: Later<Reply>): Promise<boolean> {
+  let settled = false;
+  outcomeOf(
+    () => reply,
+    () => {
+      settled = true;
+    },
+    nothing,
+  );
+  await new Promise(setImmediate);
+  return settled;
+}
+
+const key = fc.constantFrom('a', 'b', 'c');
+const two = fc.tuple(key, key);
+const command = fc.oneof(
+  key.map((k) => `GET ${k}`),
+  fc.tuple(key, fc.nat(99)).map(([k, value]) => `SET ${k} ${value}`),
+  key.map((k) => `SET ${k} 7 EX 100`),
+  key.map((k) => `INCR ${k}`),
+  key.map((k) => `SET ${k} 5 NX`),
+  key.map((k) => `SET ${k} 6 get`),
+  key.map((k) => `SETEX ${k} 100 1`),
+  key.map((k) => `GETEX ${k}`),
+  key.map((k) => `GETEX ${k} PERSIST`),
+  key.map((k) => `TTL ${k}`),
+  two.map(([k, l]) => `MGET ${k} ${l}`),
+  two.map(([k, l]) => `MSET ${k} 1 ${l} 2`),
+  two.map(([k, l]) => `DEL ${k} ${l}`),
+  two.map(([k, l]) => `RENAME ${k} ${l}`),
+  two.map(([k, l]) => `MSETNX ${k} 3 ${l} 4`),
+);
+
+describe('commands of one connection over a ring', () => {
+  it('answer as if they had run one after another', async () => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.array(command, { minLength: 2, maxLength: 12 }),
+        fc.array(fc.nat(4), { minLength: 1, maxLength: 20 }),
+        fc.boolean(),
+        async (dialogue, turns, batched) => {
+          const script = batched ? ['MULTI', ...dialogue, 'EXEC'] : dialogue;
+          const expected = new Frame({ n: 3 });
+          const alone = expected.connect();
+          const answers: unknown[] = [];
+          for (const line of script) answers.push(await expected.run(alone, line));
+
+          const frame = new Frame({ n: 3 });
+          frame.coordinator.lag = lines(turns);
+          expect(await pipeline(frame, frame.connect(), script)).to.deep.equal(answers);
+        },
+      ),
+      { numRuns: 150 },
+    );
+  });
+
+  const pairs: readonly (readonly [first: string, second: string, together: boolean])[] = [
+    ['GET k', 'GET k', true],
+    ['GET k', 'SET k v', false],
+    ['GET k', 'SET other v', true],
+    ['SET k v', 'GET k', false],
+    ['SET k v', 'SET k w PX 5', true],
+    ['SET k v', 'SET k w XX', false],
+    ['SET k v', 'SET k w keepttl', false],
+    ['SETEX k 1 v', 'PSETEX k 1 v', true],
+    ['SET k v', 'INCR k', false],
+    ['INCR k', 'DECRBY k 2', true],
+    ['INCR k', 'APPEND k x', false],
+    ['APPEND k x', 'INCR k', false],
+    ['INCR k', 'DEL other k', true],
+    ['INCR k', 'GETEX k', false],
+    ['DEL k', 'PFADD other a', true],
+    ['INCR k', 'PFADD k a', false],
+    ['INCR k', 'BITFIELD k GET u8 0', false],
+    ['GET k', 'GETEX k', true],
+    ['MSET a 1 k 2', 'MSET k 1 b 2', true],
+    ['MSET a 1 k 2', 'MGET x k', false],
+    ['MSET k v k w', 'GET v', true],
+    ['DYN.DEL k ctx', 'DEL k', false],
+    ['DYN.DEL k ctx', 'DYN.PUT k ctx v', true],
+    ['SET k v', 'DYN.GET k LOCAL', false],
+    ['GET k', 'STRLEN k', true],
+    ['GET k', 'OBJECT ENCODING k', false],
+    ['SET k v', 'MEMORY USAGE k', false],
+    ['SET k v', 'PING', true],
+    ['GET k', 'RENAME a b', false],
+  ];
+  for (const [first, second, together] of pairs) {
+    const title = together ? 'may be in flight with' : 'is not overtaken by';
+    it(`'${first}' ${title} '${second}'`, async () => {
+      const frame = new Frame({ n: 3 });
+      const session = frame.connect();
+      const gate = new Deferred<void>();
+      frame.coordinator.lag = () => gate;
+      const context = frame.ports.keyspace.contexts.seal(0, Buffer.from('k'), [
+        { actor: 1, stamp: 1 },
+      ]);
+      const reply = frame.start(session, first.replace('ctx', context));
+      expect(isLater(reply)).to.equal(true);
+      frame.coordinator.lag = undefined;
+      if (!frame.dispatcher.overlaps(session, words(second))) {
+        expect(together).to.equal(false);
+        return;
+      }
+      const next = frame.start(session, second.replace('ctx', context));
+      expect(await isSettled(next)).to.equal(together);
+      gate.settle();
+      await Promise.all([reply, next]);
+      expect(session.inFlight?.isEmpty).to.equal(true);
+    });
+  }
+
+  it('let those on other keys pass while they wait', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    const gate = new Deferred<void>();
+    frame.coordinator.lag = () => gate;
+    const first = frame.start(session, 'SET k v');
+    frame.coordinator.lag = undefined;
+    const replies = ['GET k', 'MGET k m', 'GET l', 'SET n v'].map((line) =>
+      frame.start(session, line),
+    );
+    expect(await Promise.all(replies.map(isSettled))).to.deep.equal([false, false, true, true]);
+    gate.settle();
+    const answers = (await Promise.all([first, ...replies])).map(plain);
+    expect(answers).to.deep.equal(['+OK', 'v', ['v', null], null, '+OK']);
+  });
+
+  it('take up a bounded room while they wait', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    const gate = new Deferred<void>();
+    frame.coordinator.lag = () => gate;
+    const replies = [frame.start(session, 'GET k')];
+    const value = 'v'.repeat(300_000);
+    while (frame.dispatcher.overlaps(session, words('SET k v'))) {
+      replies.push(frame.start(session, `SET k ${value}`));
+      expect(replies).to.have.length.below(10);
+    }
+    gate.settle();
+    await Promise.all(replies);
+    expect(frame.dispatcher.overlaps(session, words('SET k v'))).to.equal(true);
+  });
+
+  const slow: readonly (readonly [what: string, line: string, most: number])[] = [
+    ['long ones', `MSET ${'k v '.repeat(500).trim()}`, 20],
+    ['units of work', 'HSET k field value', 400],
+  ];
+  for (const [what, line, most] of slow) {
+    it(`begin no more ${what} than the ring gets through in time`, async () => {
+      const frame = new Frame({ n: 3 });
+      const session = frame.connect();
+      const gate = new Deferred<void>();
+      frame.coordinator.lag = () => gate;
+      const replies = [frame.start(session, 'SET k v')];
+      while (frame.dispatcher.overlaps(session, words(line))) {
+        replies.push(frame.start(session, line));
+        expect(replies).to.have.length.below(most);
+      }
+      gate.settle();
+      await Promise.all(replies);
+      expect(frame.dispatcher.overlaps(session, words(line))).to.equal(true);
+    });
+  }
+
+  it('get through a long line without running out of stack', async () => {
+    const frame = new Frame({ n: 3 });
+    const session = frame.connect();
+    const gate = new Deferred<void>();
+    frame.coordinator.lag = () => gate;
+    const replies = [frame.start(session, 'SET k 0')];
+    frame.coordinator.lag = undefined;
+    for (let count = 0; count < 5000; count += 1) {
+      replies.push(frame.start(session, 'GET k'), frame.start(session, 'INCR k'));
+    }
+    gate.settle();
+    expect(plain((await Promise.all(replies)).at(-1) as Reply)).to.equal(5000);
+  });
+
+  it('wait for one that CLIENT PAUSE holds up', async () => {
+    const frame = new Frame({ n: 3 });
+    const [session, other] = [frame.connect(), frame.connect()];
+    expect(frame.now(other, 'client pause 100 write')).to.equal('+OK');
+    const written = frame.start(session, 'SET k v');
+    const read = frame.start(session, 'GET k');
+    expect(await isSettled(read)).to.equal(false);
+    expect(frame.now(other, 'GET k')).to.equal(null);
+    await frame.time.advance(100);
+    expect([await written, await read].map(plain)).to.deep.equal(['+OK', 'v']);
+  });
+
+  it('keep no table where there is one member', async () => {
+    const frame = new Frame();
+    const session = frame.connect();
+    frame.coordinator.late = true;
+    const reply = frame.start(session, 'SET k v');
+    expect(frame.dispatcher.overlaps(session, words('GET k'))).to.equal(true);
+    await reply;
+    expect([session.inFlight, session.written]).to.deep.equal([undefined, undefined]);
+  });
+});
+
+describe('commands that have waited for the same earlier one', () => {
+  it('begin with nothing in between, such as a change of their routes', async () => {
+    const inFlight = new KeysInFlight();
+    const keys = words('key');
+    const earlier = new Deferred<void>();
+    inFlight.add({ path: 'read', changes: 0 }, keys, earlier, undefined);
+    const way = { path: 'unit', changes: 0 } as const;
+    const happened: unknown[] = [];
+    for (const number of [1, 2, 3]) {
+      const turn = inFlight.turnOf(way, keys);
+      turn?.then(() => {
+        happened.push(number);
+        queueMicrotask(() => happened.push('other'));
+      });
+      inFlight.add(way, keys, new Deferred(), turn);
+    }
+    earlier.settle();
+    await new Promise(setImmediate);
+    expect(happened).to.deep.equal([1, 2, 3, 'other', 'other', 'other']);
+  });
+});

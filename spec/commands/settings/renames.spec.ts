@@ -1,0 +1,104 @@
+import { expect } from 'chai';
+import { ConfigError } from '../../../lib/server/config/config.ts';
+import { Frame } from '../../support/fake-ports.ts';
+
+describe('rename-command', () => {
+  it('disables a command, and says of it what is said of one that never was', () => {
+    const frame = new Frame({ directives: [['rename-command', 'FLUSHALL', '']] });
+    const session = frame.connect();
+    expect(frame.now(session, 'flushall')).to.match(/^-ERR unknown command 'flushall'/);
+    expect(frame.now(session, 'command info flushall')).to.deep.equal([null]);
+    expect(frame.now(session, 'flushdb')).to.equal('+OK');
+  });
+
+  it('gives a command another name, and the old one to nobody', async () => {
+    const directives = [
+      ['rename-command', 'config', 'Admin-7f3a'],
+      ['RENAME-COMMAND', 'SET', 'put'],
+      ['rename-command', 'BGSAVE', ''],
+    ] as const;
+    const frame = new Frame({ directives });
+    const session = frame.connect();
+    expect(frame.now(session, 'ADMIN-7F3A get port')).to.deep.equal({ port: '6379' });
+    expect(frame.now(session, 'config get port')).to.match(/^-ERR unknown command 'config'/);
+    expect(await frame.run(session, 'put k v')).to.equal('+OK');
+    frame.now(session, 'multi');
+    expect(frame.now(session, 'put k w')).to.equal('+QUEUED');
+    expect(await frame.run(session, 'exec')).to.deep.equal(['+OK']);
+    expect(await frame.run(session, 'get k')).to.equal('w');
+  });
+
+  it('is between a node and its clients: other nodes know a command by its own name', async () => {
+    const directives = [
+      ['rename-command', 'incr', 'add'],
+      ['rename-command', 'xinfo', 'about'],
+    ] as const;
+    const home = new Frame({ n: 3, directives });
+    const { coordinator } = home;
+    const peer = new Frame({ n: 3, coordinator, directives: [['rename-command', 'incr', '']] });
+    coordinator.coordinators.set('k', 'n2');
+    home.delegate = async (_, body) => await peer.dispatcher.runDelegated(body);
+    const session = home.connect();
+    home.now(session, 'multi');
+    home.now(session, 'add k');
+    expect(await home.run(session, 'exec')).to.deep.equal([1]);
+    expect(await home.run(session, 'about groups k')).to.match(/^-WRONGTYPE/);
+    expect(peer.now(peer.connect(), 'incr k')).to.match(/^-ERR unknown command/);
+  });
+
+  it('does not let a read-only script publish under an alias', async () => {
+    const frame = new Frame({ directives: [['rename-command', 'publish', 'emit']] });
+    const reply = await frame.run(frame.connect(), "eval_ro return(redis.call('emit','c','m')) 0");
+    expect(reply).to.match(/^-ERR Write commands are not allowed from read-only scripts/);
+  });
+
+  it('holds in scripts, whichever node runs them', async () => {
+    const directives = [
+      ['rename-command', 'incr', 'add'],
+      ['rename-command', 'append', ''],
+      ['rename-command', 'eval', 'run'],
+    ] as const;
+    const home = new Frame({ n: 3, directives });
+    const { coordinator } = home;
+    const peer = new Frame({ n: 3, coordinator, directives });
+    coordinator.coordinators.set('far', 'n2');
+    home.delegate = async (_, body) => await peer.dispatcher.runDelegated(body);
+    const session = home.connect();
+    const call = (words: string, key: string): Promise<unknown> =>
+      home.run(session, `run return{redis.pcall(${words})} 1 ${key}`);
+    const unknown = /^-ERR Unknown Redis command called from script/;
+    for (const key of ['near', 'far']) {
+      expect(await call(`'add',KEYS[1]`, key)).to.deep.equal([1]);
+      expect(await call(`'append',KEYS[1],'x'`, key))
+        .to.have.nested.property('0')
+        .match(unknown);
+    }
+    await home.run(session, 'acl setuser u on nopass ~* +@all -set');
+    await home.run(session, 'auth u x');
+    const refused = /^-ERR The user executing the script/;
+    expect(await call(`'set',KEYS[1],'x'`, 'far'))
+      .to.have.nested.property('0')
+      .match(refused);
+  });
+
+  it('leaves the node its commands: SAVE and HELP need them', async () => {
+    const frame = new Frame({
+      directives: [
+        ['rename-command', 'function', ''],
+        ['rename-command', 'dump', ''],
+        ['rename-command', 'config', 'admin'],
+      ],
+    });
+    const session = frame.connect();
+    await frame.run(session, 'set k v');
+    expect(await frame.run(session, 'save')).to.equal('+OK');
+    expect(frame.now(session, 'admin help'))
+      .to.have.nested.property('0')
+      .match(/^\+CONFIG /);
+  });
+
+  it('never gives two commands one name', () => {
+    const taken = () => new Frame({ directives: [['rename-command', 'get', 'SET']] });
+    expect(taken).to.throw(ConfigError, /another command is called SET/);
+  });
+});
