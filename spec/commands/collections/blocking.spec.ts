@@ -29,7 +29,7 @@ describe('a command that waits for a key', () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
         const waits = { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }) };
-        const ports = { waits, system: new ManualTime().system() };
+        const ports = { keyspace: { waits }, system: new ManualTime().system() };
         const tried = new Deferred<Reply>();
         const run = blocking({
           attempt: () => tried,
