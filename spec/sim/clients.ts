@@ -5,7 +5,7 @@
  */
 
 import type { Timer } from '../../lib/base/runtime/ports.ts';
-import type { VersionVector } from '../../lib/model/causal/record.ts';
+import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import { vectorOf } from './context-text.ts';
 import { Judge } from './judge.ts';
 import type { Issued } from './ledger.ts';

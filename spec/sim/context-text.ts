@@ -1,6 +1,6 @@
 /** What is in the text of a context, for the checkers: they need no proof of where it was made. */
-import type { Dot, VersionVector } from '../../lib/model/causal/record.ts';
 import { dotBytes, readDot } from '../../lib/model/causal/record-codec.ts';
+import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
 
 const dotsAt = 13;
 const macBytes = 16;

@@ -2,13 +2,12 @@
  * Where the copies of each write lie, read off the disks: what an acknowledgement has to be true
  * of, and what a fault may destroy without asking for more than the protocol promises.
  */
+import { emptyRecord, merge, type Record } from '../../lib/model/causal/record.ts';
 import {
-  emptyRecord,
-  merge,
-  type Record,
+  compareVersions,
+  covered,
   type VersionVector,
-} from '../../lib/model/causal/record.ts';
-import { compareVersions, covered } from '../../lib/model/causal/version-vector.ts';
+} from '../../lib/model/causal/version-vector.ts';
 import type { StoredRecord } from '../../lib/storage/records/stored-record.ts';
 import type { KnownWrite } from './dots.ts';
 import type { Ledger } from './ledger.ts';

@@ -8,8 +8,9 @@
  * Where a coordinator died before that, its claims stay unknown, and what only they could explain
  * is let pass.
  */
-import type { Dot, Sibling, Stamp, VersionVector } from '../../lib/model/causal/record.ts';
-import { covered } from '../../lib/model/causal/version-vector.ts';
+import type { Sibling } from '../../lib/model/causal/record.ts';
+import type { Stamp } from '../../lib/model/causal/stamp-clock.ts';
+import { covered, type Dot, type VersionVector } from '../../lib/model/causal/version-vector.ts';
 
 export interface KnownWrite {
   readonly dot: Dot;

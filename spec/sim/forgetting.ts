@@ -5,13 +5,8 @@
  *
  *   I5   nothing that an owner has forgotten lives anywhere, at that moment or ever after
  */
-import {
-  type Record,
-  type Sibling,
-  siblingKind,
-  type VersionVector,
-} from '../../lib/model/causal/record.ts';
-import { covered, join } from '../../lib/model/causal/version-vector.ts';
+import { type Record, type Sibling, siblingKind } from '../../lib/model/causal/record.ts';
+import { covered, join, type VersionVector } from '../../lib/model/causal/version-vector.ts';
 import type { Copies } from './copies.ts';
 import { dotName, type KeyHistory } from './dots.ts';
 import type { Ledger } from './ledger.ts';

@@ -16,11 +16,15 @@ import {
   emptyRecord,
   type Record,
   type Sibling,
-  type Stamp,
   siblingKind,
-  type VersionVector,
 } from '../../lib/model/causal/record.ts';
-import { covered, including, join } from '../../lib/model/causal/version-vector.ts';
+import type { Stamp } from '../../lib/model/causal/stamp-clock.ts';
+import {
+  covered,
+  including,
+  join,
+  type VersionVector,
+} from '../../lib/model/causal/version-vector.ts';
 import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import { families, metaKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { bodyEnd, bodyStart, isSound } from '../../lib/storage/engine/row.ts';

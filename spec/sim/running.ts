@@ -1,5 +1,6 @@
 /** An operation that has begun, what its judges must know of it, and the judges. */
-import type { VersionVector } from '../../lib/model/causal/record.ts';
+
+import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { Copies } from './copies.ts';
 import type { Layouts } from './layouts.ts';

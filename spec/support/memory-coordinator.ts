@@ -7,13 +7,9 @@ import { expect } from 'chai';
 import { mapKey, own } from '../../lib/base/bytes.ts';
 import { after, Deferred, type Later } from '../../lib/base/later.ts';
 import type { AccessPath } from '../../lib/commands/metadata/command-metadata.ts';
-import {
-  type Dot,
-  emptyRecord,
-  type Record,
-  type VersionVector,
-} from '../../lib/model/causal/record.ts';
+import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { StampClock } from '../../lib/model/causal/stamp-clock.ts';
+import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
 import { visible } from '../../lib/model/causal/visible.ts';
 import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
 import type { Update, Visible } from '../../lib/model/strings/update.ts';

@@ -21,7 +21,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { type ClientEndpoint, readEndpoint } from '../../model/ring/client-endpoint.ts';
 import { databasesMax, type FlushStamps } from '../../storage/records/flush-stamps.ts';
 import type { Replica } from '../../storage/replica/replica.ts';

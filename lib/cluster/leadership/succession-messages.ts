@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { pause, type System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import type { Term } from './terms.ts';

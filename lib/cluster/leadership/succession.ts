@@ -28,7 +28,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
 import { atMost, pause, type Timer } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { Fitness, type FitnessPorts } from './fitness.ts';
 import { finishMs, GivingWay } from './giving-way.ts';

@@ -8,7 +8,7 @@
  */
 import { Deferred } from '../../base/later.ts';
 import { atMost, pause } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { finishMs, type GivingWay, type GivingWayPorts } from './giving-way.ts';
 import { successionKinds } from './peer-kinds.ts';

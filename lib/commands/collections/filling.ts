@@ -4,7 +4,7 @@
  */
 
 import { inTurns } from '../../base/runtime/in-turns.ts';
-import type { Dot } from '../../model/causal/record.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
 import { crated } from '../../model/collections/copying.ts';
 import type { CrateWriter } from '../../model/collections/crates.ts';
 import type { Elements } from '../../model/collections/elements.ts';

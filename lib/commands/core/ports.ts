@@ -14,7 +14,7 @@ import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/standing.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Plan } from '../../model/ring/changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';

@@ -5,7 +5,8 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Record, VersionVector } from '../../model/causal/record.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { liveSiblings } from '../../model/causal/visible.ts';
 import { MapReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type {

@@ -7,7 +7,7 @@
 import { own } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
-import type { VersionVector } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visible } from '../../model/causal/visible.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';

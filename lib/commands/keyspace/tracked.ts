@@ -4,8 +4,8 @@
  */
 import { own } from '../../base/bytes.ts';
 import { after, type Later } from '../../base/later.ts';
-import { emptyRecord, type Record, type VersionVector } from '../../model/causal/record.ts';
-import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
+import { emptyRecord, type Record } from '../../model/causal/record.ts';
+import { covered, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, visible } from '../../model/causal/visible.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';

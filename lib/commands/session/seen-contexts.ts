@@ -8,7 +8,7 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { isLater, type Later } from '../../base/later.ts';
-import type { VersionVector } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { type Key, keyText } from '../../replication/transactions/unit.ts';
 
 export const trackedKeysMax = 1000;

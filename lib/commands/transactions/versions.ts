@@ -5,8 +5,9 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { Record, Stamp, VersionVector } from '../../model/causal/record.ts';
-import { covered } from '../../model/causal/version-vector.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { covered, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, liveSiblings, visible } from '../../model/causal/visible.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { type Call, type Handler, wallMsOf } from '../core/command.ts';

@@ -10,9 +10,9 @@
  * for every key.
  */
 import { RedisError } from '../../base/errors.ts';
-import { type Dot, faultOf, type VersionVector } from './record.ts';
+import { faultOf } from './record.ts';
 import { dotBytes, readDot, writeDots } from './record-codec.ts';
-import { nothingSeen } from './version-vector.ts';
+import { type Dot, nothingSeen, type VersionVector } from './version-vector.ts';
 
 export interface OpenedContext {
   /** Keyed hash of (db, key): equal for contexts of one key. */

@@ -5,9 +5,9 @@
  */
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
-import type { Dot, Record, VersionVector } from './record.ts';
+import type { Record } from './record.ts';
 import { dotBytes, recordBytes, writeRecord } from './record-codec.ts';
-import { isDot, makeVersionVector } from './version-vector.ts';
+import { type Dot, isDot, makeVersionVector, type VersionVector } from './version-vector.ts';
 
 export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWriter {
   writer.varint(vv.length);

@@ -26,16 +26,9 @@ import {
   writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
-import {
-  type Dot,
-  faultOf,
-  type Record,
-  type Sibling,
-  type SiblingKind,
-  type Stamp,
-  siblingKind,
-  type VersionVector,
-} from './record.ts';
+import { faultOf, type Record, type Sibling, type SiblingKind, siblingKind } from './record.ts';
+import type { Stamp } from './stamp-clock.ts';
+import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;
 export const actorBytes = 6;

@@ -17,29 +17,18 @@
  */
 import { assert } from '../../base/assert.ts';
 import { u48Max } from '../../base/bytes.ts';
+import type { Stamp } from './stamp-clock.ts';
 import {
   compareDots,
   covered,
+  type Dot,
   including,
   isDot,
   isStamp,
   join,
   nothingSeen,
+  type VersionVector,
 } from './version-vector.ts';
-
-/** A name of a node for its writes to one key: 48 bits, made in storage/records/actor-rule.ts. */
-export type Actor = number;
-/** Hybrid logical clock: (ms since 2020-01-01) * 4096 + counter, a safe integer. */
-export type Stamp = number;
-
-/** Names one write. */
-export interface Dot {
-  readonly actor: Actor;
-  readonly stamp: Stamp;
-}
-
-/** actor -> highest stamp seen; sorted by actor, each actor once, stamps above 0. */
-export type VersionVector = readonly Dot[];
 
 /**
  * Numeric codes are part of the stored format: append only, below 64. `collection`: the key has

@@ -13,7 +13,9 @@
  * Kulkarni et al. 2014, "Logical Physical Clocks".
  */
 import { assert } from '../../base/assert.ts';
-import type { Stamp } from './record.ts';
+
+/** Hybrid logical clock: (ms since 2020-01-01) * 4096 + counter, a safe integer. */
+export type Stamp = number;
 
 /** 2020-01-01T00:00:00Z in ms since 1970. */
 const epochAtMs = 1_577_836_800_000;

@@ -14,8 +14,10 @@ import {
   writeStamp,
   writeVarint,
 } from '../../base/bytes.ts';
-import { type Actor, type Dot, type Stamp, siblingKind } from './record.ts';
+import { siblingKind } from './record.ts';
 import { actorBytes, dotBytes, hasExpiry, readDot, recordFormat } from './record-codec.ts';
+import type { Stamp } from './stamp-clock.ts';
+import type { Actor, Dot } from './version-vector.ts';
 
 /** The vector begins behind the format and two varints of one byte each. */
 const vectorAt = 3;

@@ -12,8 +12,19 @@
  */
 import { assert } from '../../base/assert.ts';
 import { u48Max } from '../../base/bytes.ts';
-import type { Dot, VersionVector } from './record.ts';
-import { wallMsOf } from './stamp-clock.ts';
+import { type Stamp, wallMsOf } from './stamp-clock.ts';
+
+/** A name of a node for its writes to one key: 48 bits, made in storage/records/actor-rule.ts. */
+export type Actor = number;
+
+/** Names one write. */
+export interface Dot {
+  readonly actor: Actor;
+  readonly stamp: Stamp;
+}
+
+/** actor -> highest stamp seen; sorted by actor, each actor once, stamps above 0. */
+export type VersionVector = readonly Dot[];
 
 export const nothingSeen: VersionVector = [];
 

@@ -5,7 +5,8 @@
  * because what was added to it since does not show in its order; and of its expiries, which two
  * sides of a split have set, the longest.
  */
-import { emptyRecord, type Record, type Sibling, type Stamp, siblingKind } from './record.ts';
+import { emptyRecord, type Record, type Sibling, siblingKind } from './record.ts';
+import type { Stamp } from './stamp-clock.ts';
 import { compareDots } from './version-vector.ts';
 
 function compareSiblings(a: Sibling, b: Sibling): number {

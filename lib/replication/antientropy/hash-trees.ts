@@ -16,7 +16,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { RecordHash } from '../../storage/records/record-hash.ts';
 import type { Hashed, RecordFollower } from '../../storage/replica/rows/record-follower.ts';

@@ -3,7 +3,7 @@ import type { Later } from '../../base/later.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
-import type { VersionVector } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';

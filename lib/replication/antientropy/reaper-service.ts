@@ -5,8 +5,13 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { isSame } from '../../base/keyed-hash.ts';
 import { nothing } from '../../base/later.ts';
 import type { Handler } from '../../cluster/transport/transport.ts';
-import { pastOf, type VersionVector } from '../../model/causal/record.ts';
-import { common, join, nothingSeen } from '../../model/causal/version-vector.ts';
+import { pastOf } from '../../model/causal/record.ts';
+import {
+  common,
+  join,
+  nothingSeen,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { collectionIn, fillsOf } from '../../storage/records/head-row.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
 import type { Place } from '../../storage/records/place.ts';

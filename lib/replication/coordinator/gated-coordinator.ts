@@ -5,7 +5,8 @@
  */
 import { own } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
-import type { Record, VersionVector } from '../../model/causal/record.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';

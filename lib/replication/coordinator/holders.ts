@@ -1,7 +1,8 @@
 /** WAIT: how many owners hold what was written to a key. The answer is a lower bound. */
 import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
-import { emptyRecord, merge, type Record, type Stamp } from '../../model/causal/record.ts';
+import { emptyRecord, merge, type Record } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { covered } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { Place } from '../../storage/records/place.ts';

@@ -5,7 +5,8 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { after, isLater, type Later, nothing, outcomeOf } from '../../base/later.ts';
-import type { Record, VersionVector } from '../../model/causal/record.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';

@@ -7,8 +7,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Stamp } from '../../model/causal/record.ts';
-import { stampOf } from '../../model/causal/stamp-clock.ts';
+import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
 import { askAll } from './common/ask-all.ts';
 import type { AskingParts, Parts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';

@@ -6,13 +6,12 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import {
-  type Actor,
   plainSibling,
   putCoveringAll,
   type Record,
   siblingKind,
 } from '../../model/causal/record.ts';
-import { covered, join } from '../../model/causal/version-vector.ts';
+import { type Actor, covered, join } from '../../model/causal/version-vector.ts';
 import { fillActor } from '../../storage/records/fills.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';

@@ -1,5 +1,7 @@
 /** What lies below the view of a unit of work: the data of one node alone, or those of a ring. */
-import type { Stamp, VersionVector } from '../../model/causal/record.ts';
+
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';

@@ -14,19 +14,19 @@ import { hashable } from '../../base/hashable.ts';
 import { longMin } from '../../base/long-turns.ts';
 import type { Random } from '../../base/runtime/ports.ts';
 import {
-  type Dot,
   plainSibling,
   putCoveringAll,
   type Record,
   siblingKind,
-  type VersionVector,
 } from '../../model/causal/record.ts';
 import {
   compareVersions,
   covered,
+  type Dot,
   including,
   join,
   nothingSeen,
+  type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { holdsCollection, visible } from '../../model/causal/visible.ts';
 import { type Destination, ElementsCopy } from '../../model/collections/copying.ts';
@@ -50,7 +50,16 @@ import type { Draft } from '../../storage/replica/draft.ts';
 import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
 import { withoutEmptied } from './reconciling.ts';
 import { besideFills } from './uncrated.ts';
-import type { Taken } from './unit.ts';
+
+/** Elements of one key that a unit has taken out for its client. */
+export interface Taken {
+  /** The place of the key. */
+  readonly place: Place;
+  readonly kind: ElementKind;
+  readonly elements: readonly { readonly name: string; readonly value: string }[];
+  /** That of the key; only the process that has taken them knows it. */
+  readonly expireAtMs?: number;
+}
 
 /** The unit of work around it (unit-view.ts). */
 export interface UnitChanges {

@@ -2,7 +2,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import { doesWithout, type LookUp } from '../../storage/replica/look-up.ts';
@@ -10,8 +10,9 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import type { Taken } from './key-elements.ts';
 import type { Parcels } from './parcels.ts';
-import type { Parcel, Recipient, Taken, Unit, UnitNeeds, Units } from './unit.ts';
+import type { Parcel, Recipient, Unit, UnitNeeds, Units } from './unit.ts';
 import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
 
 export interface LocalUnitsOptions {

@@ -15,8 +15,8 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type Place, readPlace } from '../../storage/records/place.ts';
+import type { Taken } from './key-elements.ts';
 import { unitKinds } from './peer-kinds.ts';
-import type { Taken } from './unit.ts';
 
 const usualBytes = 256;
 const labelBytes = 64;

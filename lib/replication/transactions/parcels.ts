@@ -16,15 +16,16 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../../base/later.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import type { Place } from '../../storage/records/place.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { Taken } from './key-elements.ts';
 import { commitWith, decodeLabel, encodeLabel, type NumberedTaken } from './parcel-messages.ts';
 import { ParcelNews } from './parcel-news.ts';
 import { StoredParcels } from './stored-parcels.ts';
-import type { Parcel, Taken, Unit, Units } from './unit.ts';
+import type { Parcel, Unit, Units } from './unit.ts';
 import { encodeCommit } from './unit-messages.ts';
 
 /** Parcels kept at once; what further ones hold is lost if the answer is, as in Redis. */

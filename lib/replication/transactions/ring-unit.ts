@@ -1,6 +1,7 @@
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
-import type { Stamp, VersionVector } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';

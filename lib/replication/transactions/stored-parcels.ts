@@ -11,7 +11,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
 import { sealFact } from '../../storage/engine/meta.ts';
 import { bodyEnd, bodyStart, isSound } from '../../storage/engine/row.ts';

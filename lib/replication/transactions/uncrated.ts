@@ -12,9 +12,14 @@ import {
   type Record,
   type SiblingKind,
   siblingKind,
-  type VersionVector,
 } from '../../model/causal/record.ts';
-import { covered, including, join, nothingSeen } from '../../model/causal/version-vector.ts';
+import {
+  covered,
+  including,
+  join,
+  nothingSeen,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 
 export interface Fills {

@@ -4,13 +4,14 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, isLater, type Later, shaped } from '../../base/later.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import type { Ground } from './ground.ts';
+import type { Taken } from './key-elements.ts';
 import { RunningUnit } from './running-unit.ts';
 import { Steps } from './steps.ts';
-import { NotHere, notHere, type Taken, type Unit } from './unit.ts';
+import { NotHere, notHere, type Unit } from './unit.ts';
 import type { UnitView } from './unit-view.ts';
 
 /** Where a unit runs: on the data of one node alone, or over a ring. */

@@ -9,13 +9,9 @@
 import { borrowedBytesMax, copied, sameBytes } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
 import { foundOf } from '../../base/lists.ts';
-import {
-  plainSibling,
-  type Record,
-  type Stamp,
-  siblingKind,
-  type VersionVector,
-} from '../../model/causal/record.ts';
+import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visible } from '../../model/causal/visible.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import {
@@ -42,10 +38,10 @@ import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
 import type { Owners } from './emptied-keys.ts';
 import type { Ground } from './ground.ts';
-import { KeyElements, type UnitChanges } from './key-elements.ts';
+import { KeyElements, type Taken, type UnitChanges } from './key-elements.ts';
 import { PatchedValues, patchOf } from './patched-values.ts';
 import { remedyFor, unseenCollection } from './reconciling.ts';
-import { type Crates, keyText, notHere, type Taken, type Unit } from './unit.ts';
+import { type Crates, keyText, notHere, type Unit } from './unit.ts';
 import { WrittenBytes } from './written-bytes.ts';
 
 /** Keys that a void run may ask for, or as many as it is known to need. */

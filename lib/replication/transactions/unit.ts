@@ -10,7 +10,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { hashable } from '../../base/hashable.ts';
 import type { Later } from '../../base/later.ts';
-import type { Dot } from '../../model/causal/record.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { LookUp } from '../../storage/replica/look-up.ts';
@@ -90,16 +90,6 @@ export interface Unit {
   mustComeFirst(): void;
   /** Called when the unit is committed. */
   onCommit(run: () => void): void;
-}
-
-/** Elements of one key that a unit has taken out for its client. */
-export interface Taken {
-  /** The place of the key. */
-  readonly place: Place;
-  readonly kind: ElementKind;
-  readonly elements: readonly { readonly name: string; readonly value: string }[];
-  /** That of the key; only the process that has taken them knows it. */
-  readonly expireAtMs?: number;
 }
 
 /**

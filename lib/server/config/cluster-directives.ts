@@ -1,6 +1,5 @@
 /** Directives for the addresses that a node announces, and for how it treats cluster clients. */
-import type { OwnDirective } from './directives.ts';
-import { choice, hostAddress, hostname, integer, yesNo } from './values.ts';
+import { choice, hostAddress, hostname, integer, type OwnDirective, yesNo } from './values.ts';
 
 export const announceDirectives: readonly OwnDirective[] = [
   {

@@ -4,9 +4,9 @@ import { bytesOf } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import { ConfReader } from './conf-reader.ts';
 import { allDirectives, Config } from './config.ts';
-import type { Directive } from './directives.ts';
 import { replaceFile } from './replace-file.ts';
 import { rewritten } from './rewriting.ts';
+import type { Directive } from './values.ts';
 
 /** Throws a RedisError. Whatever happens, the file is the old one or the new one. */
 export function rewriteConfFile(config: Config, defaultUser: string): void {

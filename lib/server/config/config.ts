@@ -7,13 +7,14 @@
  */
 import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Directive, directives } from './directives.ts';
+import { directives } from './directives.ts';
 import {
   directivesWithoutEffect,
   encodingDirectives,
   type UnkeptDirective,
   unkeptDirectives,
 } from './redis-directives.ts';
+import type { Directive } from './values.ts';
 
 export const allDirectives: readonly Directive[] = [
   ...directives,

@@ -5,8 +5,7 @@
  * any legal value is taken; or it promises something that this server does not keep, and then only
  * the value that promises nothing, its default, is taken.
  */
-import type { Directive } from './directives.ts';
-import { choice, integer, type Kind, size, word, words, yesNo } from './values.ts';
+import { choice, type Directive, integer, type Kind, size, word, words, yesNo } from './values.ts';
 
 export interface UnkeptDirective extends Directive {
   /** What to do instead of giving it another value than the default. */

@@ -1,6 +1,5 @@
 /** The directives of TLS for clients, which are those of Redis. */
-import type { OwnDirective } from './directives.ts';
-import { choice, integer, type Kind, word, yesNo } from './values.ts';
+import { choice, integer, type Kind, type OwnDirective, word, yesNo } from './values.ts';
 
 /** The oldest first. */
 const versions = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'];

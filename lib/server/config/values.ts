@@ -202,3 +202,21 @@ const clientClasses: ReadonlyMap<string, string> = new Map([
 function clientClass(name: string): string | undefined {
   return clientClasses.get(name.toLowerCase());
 }
+
+export interface Directive extends Kind {
+  readonly name: string;
+  /** Other names that Redis and Valkey have, or had, for the same. */
+  readonly aliases?: readonly string[];
+  readonly default: string;
+  readonly mutable?: true;
+  /** Lines add up, one for each first word. */
+  readonly lines?: true;
+  /** Lines add up: so many words belong together, and replace those with the same first word. */
+  readonly group?: number;
+  /** For files and the command line: CONFIG does not know it. */
+  readonly startOnly?: true;
+}
+
+export interface OwnDirective extends Directive {
+  readonly summary: string;
+}

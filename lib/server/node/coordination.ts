@@ -3,21 +3,37 @@
  * moves when that changes.
  */
 import type { Later } from '../../base/later.ts';
-import { pause, type Timer } from '../../base/runtime/ports.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import { pause, type System, type Timer } from '../../base/runtime/ports.ts';
 import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
+import type { Addresses } from '../../cluster/membership/addresses.ts';
+import type { Keeper } from '../../cluster/membership/keeper.ts';
 import type { Membership } from '../../cluster/membership/membership.ts';
+import type { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPeers } from '../../cluster/pubsub/ring-peers.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, OwnSlots } from '../../replication/coordinator/own-slots.ts';
 import { Movement } from '../../replication/handoff/movement.ts';
 import {
   type KnownScripts,
   ScriptExchange,
 } from '../../replication/transactions/script-exchange.ts';
-import type { Anatomy } from './anatomy.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
+import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { Config } from '../config/config.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
 import { Delegation } from './delegation.ts';
@@ -30,7 +46,26 @@ import { ringStatus } from './ring-status.ts';
 import { RingTime } from './ring-time.ts';
 import { adviseOnSize } from './size-advice.ts';
 
-type Needed = Omit<Anatomy, 'clock' | 'coordination' | 'founding' | 'readiness'>;
+interface CoordinationDeps {
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly transport: Transport;
+  readonly store: Store;
+  readonly background: AdmissionController;
+  readonly longWaits: LongWaits;
+  readonly trees: HashTrees;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly scanner: Scanner;
+  readonly sweeper: Sweeper;
+  readonly slotCounts: SlotCounts | undefined;
+  readonly counts: OperationCounts;
+  readonly topology: Topology;
+  readonly addresses: Addresses;
+  readonly keeper: Keeper;
+  readonly pubsub: PubSub;
+}
 
 /** Part of the 9 s that a clean stop may take. */
 const giveAwayMsMax = 1000;
@@ -47,7 +82,7 @@ export class Coordination {
   readonly slotMaps: SlotMaps;
   readonly healing: Healing;
   readonly scripts: ScriptExchange;
-  readonly #needed: Needed;
+  readonly #needed: CoordinationDeps;
   readonly #parts: RingParts;
   readonly #databases: DatabaseCount;
   readonly #time: RingTime;
@@ -55,7 +90,7 @@ export class Coordination {
   readonly #movement: Movement;
   #timers: readonly Timer[] = [];
 
-  static async create(needed: Needed): Promise<Coordination> {
+  static async create(needed: CoordinationDeps): Promise<Coordination> {
     let made: Coordination | undefined;
     const databases = new DatabaseCount(needed);
     const endpoints = new ClientEndpoints(needed.config, needed.topology.selfId);
@@ -74,7 +109,7 @@ export class Coordination {
   }
 
   private constructor(
-    needed: Needed,
+    needed: CoordinationDeps,
     parts: RingParts,
     databases: DatabaseCount,
     endpoints: ClientEndpoints,

@@ -10,17 +10,24 @@
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { functionsDb } from '../../commands/script-cache/function-cache.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { databasesMax } from '../../storage/records/flush-stamps.ts';
 import { tallyHints, tallyLive } from '../../storage/records/tallies.ts';
 import { sealFlushStamps } from '../../storage/replica/flushes.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';
-import type { Anatomy } from './anatomy.ts';
 
-type Dependencies = Pick<Anatomy, 'config' | 'replica' | 'store' | 'system' | 'topology'>;
+interface DatabaseCountDeps {
+  readonly system: System;
+  readonly config: Config;
+  readonly store: Store;
+  readonly replica: Replica;
+  readonly topology: Topology;
+}
 
 /** Validates the directive at startup and lowers the count if possible. Throws a ConfigError. */
 export function openDatabases(config: Config, topology: Topology, store: Store): void {
@@ -61,12 +68,12 @@ export interface RingQueries {
 
 /** Raises the count of a running node, and publishes it as the effective value of `databases`. */
 export class DatabaseCount {
-  readonly #node: Dependencies;
+  readonly #node: DatabaseCountDeps;
   readonly #warnings = new Set<string>();
   #requested: number;
   #isCountingFunctions = false;
 
-  constructor(node: Dependencies) {
+  constructor(node: DatabaseCountDeps) {
     this.#node = node;
     this.#requested = requestedCount(node.config, node.topology);
     this.#publish(this.current);

@@ -1,17 +1,37 @@
 /** The sections of INFO that speak of the floors below the commands: `dynamo` and `persistence`. */
+
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
 import type { InfoFields } from '../../commands/core/ports.ts';
 import type { Saves } from '../../commands/dump-files/saves.ts';
-import type { StoreState } from '../../storage/engine/store.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import type { Store, StoreState } from '../../storage/engine/store.ts';
 import { tallyDeleted, tallyExpired } from '../../storage/records/tallies.ts';
-import type { Anatomy } from './anatomy.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { Config } from '../config/config.ts';
+import type { Coordination } from './coordination.ts';
+import type { Losses } from './losses.ts';
+import type { Readiness } from './readiness.ts';
 
-type Shown = Pick<
-  Anatomy,
-  | ('system' | 'topology' | 'store' | 'replica' | 'hints' | 'sweeper' | 'counts' | 'background')
-  | ('coordination' | 'readiness' | 'losses')
->;
+interface DynamoInfoDeps {
+  readonly system: System;
+  readonly config: Config;
+  readonly store: Store;
+  readonly losses: Losses;
+  readonly background: AdmissionController;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly sweeper: Sweeper;
+  readonly counts: OperationCounts;
+  readonly topology: Topology;
+  readonly coordination: Coordination;
+  readonly readiness: Readiness;
+}
 
-export function dynamoFields(anatomy: Shown, eventLoopDelayP99Ms: number): InfoFields {
+export function dynamoFields(anatomy: DynamoInfoDeps, eventLoopDelayP99Ms: number): InfoFields {
   return [
     ['serving', anatomy.readiness.isServing ? 1 : 0],
     ...memberFields(anatomy),
@@ -25,7 +45,7 @@ export function dynamoFields(anatomy: Shown, eventLoopDelayP99Ms: number): InfoF
   ];
 }
 
-function memberFields({ coordination, topology }: Shown): InfoFields {
+function memberFields({ coordination, topology }: DynamoInfoDeps): InfoFields {
   const { identity, reading, selfId, isChanging, newest } = topology;
   const { members } = coordination.ring();
   const { gossip, exchange } = coordination.membership;
@@ -52,7 +72,7 @@ function memberFields({ coordination, topology }: Shown): InfoFields {
   ];
 }
 
-function hintFields({ hints, counts, system }: Shown): InfoFields {
+function hintFields({ hints, counts, system }: DynamoInfoDeps): InfoFields {
   const { oldestAtMs } = hints;
   return [
     ['hints_pending', hints.pending],
@@ -63,7 +83,7 @@ function hintFields({ hints, counts, system }: Shown): InfoFields {
   ];
 }
 
-function operationFields({ replica, counts }: Shown): InfoFields {
+function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
   return [
     ['read_repairs', counts.readRepairs],
     ['reads', counts.reads],
@@ -79,7 +99,7 @@ function operationFields({ replica, counts }: Shown): InfoFields {
   ];
 }
 
-function syncFields({ counts, coordination }: Shown): InfoFields {
+function syncFields({ counts, coordination }: DynamoInfoDeps): InfoFields {
   const { sync } = counts;
   const { oldestCleanAgeMs, treesRebuilding } = coordination.healing;
   return [
@@ -91,7 +111,7 @@ function syncFields({ counts, coordination }: Shown): InfoFields {
   ];
 }
 
-function recordFields(anatomy: Shown): InfoFields {
+function recordFields(anatomy: DynamoInfoDeps): InfoFields {
   const { topology, store, losses, replica, hints, coordination, sweeper } = anatomy;
   return [
     ['records', store.records - hints.pending],
@@ -112,13 +132,13 @@ function recordFields(anatomy: Shown): InfoFields {
   ];
 }
 
-function stateOf({ store, losses }: Pick<Anatomy, 'store' | 'losses'>): StoreState {
+function stateOf({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): StoreState {
   return store.state === 'ok' && losses.earlier > 0 ? 'degraded' : store.state;
 }
 
 /** What Redis' dashboards ask of AOF and RDB, answered by the group commit. */
 export function persistenceFields(
-  { config, store, losses }: Pick<Anatomy, 'config' | 'store' | 'losses'>,
+  { config, store, losses }: Pick<DynamoInfoDeps, 'config' | 'store' | 'losses'>,
   saves: Saves,
 ): InfoFields {
   const writable = store.state !== 'fenced' && !store.space.isFull;

@@ -1,12 +1,21 @@
 /** Collects the state of a running node for `/metrics`. */
+
+import type { System } from '../../base/runtime/ports.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
+import type { Config } from '../config/config.ts';
 import { LastKnown } from '../monitoring/last-known.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import type { Anatomy } from './anatomy.ts';
+import type { Coordination } from './coordination.ts';
+
+interface MetricsCollectorDeps {
+  readonly system: System;
+  readonly config: Config;
+  readonly coordination: Coordination;
+}
 
 export function metricsCollector(
-  { system, config, coordination }: Pick<Anatomy, 'system' | 'config' | 'coordination'>,
+  { system, config, coordination }: MetricsCollectorDeps,
   dispatcher: Pick<Dispatcher, 'measure'>,
 ): () => Promise<NodeSnapshot> {
   const keyCounts = new LastKnown<readonly KeyCounts[]>(system.timers);

@@ -9,7 +9,9 @@ import { AdmissionController } from '../../base/runtime/admission-controller.ts'
 import { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { includes, readCommon } from '../../cluster/leadership/capabilities.ts';
+import type { Addresses } from '../../cluster/membership/addresses.ts';
 import { type Belonging, Founding } from '../../cluster/membership/founding.ts';
+import type { Keeper } from '../../cluster/membership/keeper.ts';
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
@@ -20,6 +22,7 @@ import type { ProcessView } from '../../commands/core/ports.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
 import { Saves } from '../../commands/dump-files/saves.ts';
+import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, Traffic } from '../../commands/session/clients.ts';
 import type { Users } from '../../commands/session/users.ts';
 import { StampClock } from '../../model/causal/stamp-clock.ts';
@@ -39,7 +42,6 @@ import { Scanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import type { Anatomy } from './anatomy.ts';
 import { dispatcherOf } from './command-ports.ts';
 import { Coordination } from './coordination.ts';
 import { openDatabases } from './database-count.ts';
@@ -51,6 +53,37 @@ import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 import { appendfsyncOf, recordCacheBytes } from './storage-settings.ts';
 import { flushedStamps, reclaimedStamps } from './stored-flushes.ts';
+
+/** All components of a node. */
+interface Anatomy {
+  /** Its clock is `ringClock`. */
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly transport: Transport;
+  readonly store: Store;
+  readonly losses: Losses;
+  readonly libraryNames: KeptNames;
+  /** Names writes. */
+  readonly clock: StampClock;
+  readonly background: AdmissionController;
+  readonly longWaits: LongWaits;
+  readonly trees: HashTrees;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly scanner: Scanner;
+  readonly sweeper: Sweeper;
+  /** Where the node shows itself as a Redis Cluster. */
+  readonly slotCounts: SlotCounts | undefined;
+  readonly counts: OperationCounts;
+  readonly founding: Founding;
+  readonly topology: Topology;
+  readonly addresses: Addresses;
+  readonly keeper: Keeper;
+  readonly pubsub: PubSub;
+  readonly coordination: Coordination;
+  readonly readiness: Readiness;
+}
 
 export interface NodePorts {
   readonly system: System;

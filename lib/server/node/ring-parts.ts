@@ -3,6 +3,9 @@
  * and succession ask each other, so some are asked for before they are made.
  */
 import { emptyBytes } from '../../base/bytes.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import {
   MemberAbilities,
   ownAbilities,
@@ -20,18 +23,28 @@ import { Succession, type SuccessionPorts } from '../../cluster/leadership/succe
 import { Terms } from '../../cluster/leadership/terms.ts';
 import { UnderWay } from '../../cluster/leadership/under-way.ts';
 import { isFilledSoon } from '../../cluster/leadership/vacancy.ts';
+import type { Addresses } from '../../cluster/membership/addresses.ts';
+import type { Keeper } from '../../cluster/membership/keeper.ts';
 import { Membership } from '../../cluster/membership/membership.ts';
-import type { Trackers } from '../../cluster/membership/topology.ts';
+import type { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { Topology, Trackers } from '../../cluster/membership/topology.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
+import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import { Damage } from '../../replication/coordinator/common/damage.ts';
 import { DelayLine } from '../../replication/coordinator/common/delay-line.ts';
 import { Expiries } from '../../replication/coordinator/common/expiries.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Parts } from '../../replication/coordinator/common/parts.ts';
 import { Throttle } from '../../replication/coordinator/common/throttle.ts';
 import { Undelivered } from '../../replication/coordinator/common/undelivered.ts';
 import { openedBatch } from '../../replication/handoff/refill.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import { Locator } from '../../storage/records/place.ts';
 import { tallyDeleted } from '../../storage/records/tallies.ts';
-import type { Anatomy } from './anatomy.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { Config } from '../config/config.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
 import { followSettings, leastW } from './ring-settings.ts';
@@ -47,12 +60,23 @@ export interface RingParts extends Parts {
   readonly fullDisks: FullDisks;
 }
 
-type Needed = Pick<
-  Anatomy,
-  | ('system' | 'ringClock' | 'config' | 'transport' | 'store' | 'background' | 'longWaits')
-  | 'trees'
-  | ('replica' | 'hints' | 'scanner' | 'counts' | 'topology' | 'addresses' | 'keeper')
->;
+interface RingPartsDeps {
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly transport: Transport;
+  readonly store: Store;
+  readonly background: AdmissionController;
+  readonly longWaits: LongWaits;
+  readonly trees: HashTrees;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly scanner: Scanner;
+  readonly counts: OperationCounts;
+  readonly topology: Topology;
+  readonly addresses: Addresses;
+  readonly keeper: Keeper;
+}
 
 /** What is asked for before it is made. */
 interface Late {
@@ -78,7 +102,10 @@ export interface RingPartsPorts {
   isClockWrong(): boolean;
 }
 
-export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Promise<RingParts> {
+export async function makeRingParts(
+  needed: RingPartsDeps,
+  ports: RingPartsPorts,
+): Promise<RingParts> {
   const { system, store, topology } = needed;
   const late: Late = {};
   const opened = await openedBatch(store);
@@ -159,7 +186,7 @@ export async function makeRingParts(needed: Needed, ports: RingPartsPorts): Prom
 }
 
 async function abilitiesOf(
-  { store, system, topology }: Needed,
+  { store, system, topology }: RingPartsDeps,
   late: Late,
 ): Promise<MemberAbilities> {
   const remembered = await readCommon(store);
@@ -176,12 +203,12 @@ function withOldest({ adopted, complete, reading }: Trackers, oldest: number): T
   return { adopted, complete, reading, oldest };
 }
 
-export function silenceMsOf({ config }: Pick<Anatomy, 'config'>): number {
+export function silenceMsOf({ config }: Pick<RingPartsDeps, 'config'>): number {
   return config.number('peer-silence-ms');
 }
 
 function successionOf(
-  needed: Needed,
+  needed: RingPartsDeps,
   { ring, membership }: Pick<RingParts, 'ring' | 'membership'>,
   own: Pick<
     SuccessionPorts,
@@ -221,7 +248,7 @@ type Made = Pick<
   | ('damage' | 'succession' | 'terms' | 'underWay')
 >;
 
-function partsOf(needed: Needed, made: Made): RingParts {
+function partsOf(needed: RingPartsDeps, made: Made): RingParts {
   const { system, ringClock, config, replica } = needed;
   const { ringKey } = needed.topology.identity;
   const { ring, membership, underWay } = made;

@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts';
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
 import type { RowChange } from './storage.ts';
 

@@ -14,7 +14,7 @@
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
 import type { SmallFiles } from './storage.ts';
 

@@ -15,8 +15,8 @@
  */
 import { copyInto, copyText, emptyBytes, own, room, writeU32 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Dot } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
 import { behindPrefix, headBytesOf, justAbove } from './keys.ts';
 import type { Range } from './storage.ts';
 

@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { aloneName, type CleanStop, readRemains, removeMarker } from './clean-stop.ts';
 import { checkBatchRows, type OpenCheck } from './open-check.ts';
 import type { OpenNotes, Purpose, Storage } from './storage.ts';

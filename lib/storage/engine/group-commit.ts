@@ -13,8 +13,7 @@ import { StoreError } from '../../base/errors.ts';
 import { Deferred, nothing } from '../../base/later.ts';
 import type { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
-import { stampOf } from '../../model/causal/stamp-clock.ts';
+import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
 import {
   type BatchRow,
   batchRowsMax,

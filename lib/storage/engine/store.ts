@@ -18,7 +18,7 @@ import { Deferred, type Later, nothing } from '../../base/later.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
 import type { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Census } from './background-scan.ts';
 import { Ballast } from './ballast.ts';
 import type { Change, Sums, TallyChange } from './batch-row.ts';

@@ -18,8 +18,9 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/runtime/ports.ts';
-import type { Actor, Record, Stamp, VersionVector } from '../../model/causal/record.ts';
-import { covered } from '../../model/causal/version-vector.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { type Actor, covered, type VersionVector } from '../../model/causal/version-vector.ts';
 
 export interface Mine {
   /** 0 = none. */

@@ -3,21 +3,15 @@
  * the values that it replaces; comparing two copies needs only their state.
  */
 import { room, unborrowed, view } from '../../base/bytes.ts';
-import {
-  type Dot,
-  emptyRecord,
-  type Record,
-  type Stamp,
-  type VersionVector,
-} from '../../model/causal/record.ts';
+import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
   newWinnerView,
   peekState,
   peekWinner,
   stateBytes,
 } from '../../model/causal/record-codec.ts';
-import type { StampClock } from '../../model/causal/stamp-clock.ts';
-import { nothingSeen } from '../../model/causal/version-vector.ts';
+import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
+import { type Dot, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
 import { bodyEnd } from '../engine/row.ts';
 import { type ActorRule, type Mine, noActors } from './actor-rule.ts';

@@ -1,12 +1,7 @@
 /** What readers see of the record of an element, which depends on the version vector of its key. */
 import { mapKey } from '../../base/bytes.ts';
-import {
-  type Record,
-  type Sibling,
-  siblingKind,
-  type VersionVector,
-} from '../../model/causal/record.ts';
-import { covered } from '../../model/causal/version-vector.ts';
+import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import { covered, type VersionVector } from '../../model/causal/version-vector.ts';
 import { liveSiblings, winner } from '../../model/causal/visible.ts';
 
 /** All values that stand beside each other in an element, as text; readers see the first. */

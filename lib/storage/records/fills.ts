@@ -8,19 +8,16 @@
  *
  *   value of a key with elements = kind u8 | dot of each fill
  */
-import {
-  type Actor,
-  type Dot,
-  type Record,
-  siblingKind,
-  type VersionVector,
-} from '../../model/causal/record.ts';
+import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import {
+  type Actor,
   compareDots,
   covered,
+  type Dot,
   makeVersionVector,
   nothingSeen,
+  type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { fillOf } from '../engine/element-keys.ts';
 

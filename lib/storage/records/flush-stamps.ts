@@ -7,7 +7,7 @@
  *   stored form = 7 bytes per database
  */
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
-import type { Stamp } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 
 /** The stamps in force, which are kept twice, and those whose space has been reclaimed. */
 export const flushMetaName = 'flush';

@@ -1,8 +1,9 @@
 /** What the row of a key says about its elements. */
 import { stampBytes } from '../../base/bytes.ts';
-import { type Stamp, siblingKind, type VersionVector } from '../../model/causal/record.ts';
+import { siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, kindMask, newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
-import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { covered, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired } from '../../model/causal/visible.ts';
 import { fillsIn } from './fills.ts';
 import { readRecord, recordStart, versionVectorIn } from './stored-record.ts';

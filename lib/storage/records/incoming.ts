@@ -4,8 +4,13 @@
  */
 import { own } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
-import { merge, type Record, type VersionVector } from '../../model/causal/record.ts';
-import { compareDots, compareVersions, covered } from '../../model/causal/version-vector.ts';
+import { merge, type Record } from '../../model/causal/record.ts';
+import {
+  compareDots,
+  compareVersions,
+  covered,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 
 /** Runs `use`, which calls `take` once: in this turn it gets the record, later a copy. */
 export function borrowing<T>(incoming: Record, use: (take: () => Record) => Later<T>): Later<T> {

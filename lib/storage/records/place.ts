@@ -7,7 +7,7 @@ import type { ByteReader } from '../../base/byte-reader.ts';
 import { own, view } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
-import type { Dot } from '../../model/causal/record.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { crateKey, type Element, type ElementKind, elementKey } from '../engine/element-keys.ts';
 import {

@@ -8,8 +8,8 @@
  * apart, but all crates of a fill have the same: of those the number is hashed too.
  */
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
-import type { Stamp } from '../../model/causal/record.ts';
 import { peekState, stateBytes } from '../../model/causal/record-codec.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { crateNumberBytes, isCrate } from '../engine/element-keys.ts';
 import { bodyEnd } from '../engine/row.ts';
 import { recordStart } from './stored-record.ts';

@@ -11,13 +11,14 @@
  */
 import { assert } from '../../base/assert.ts';
 import { copyInto, readU48, view, writeU48 } from '../../base/bytes.ts';
-import type { Record, Stamp, VersionVector } from '../../model/causal/record.ts';
+import type { Record } from '../../model/causal/record.ts';
 import {
   decodeRecord,
   decodeVersionVector,
   recordBytes,
   writeRecord,
 } from '../../model/causal/record-codec.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import {
   type PlainWrite,
   placeOfActor,
@@ -25,6 +26,7 @@ import {
   successorBytes,
   writeSuccessor,
 } from '../../model/causal/successor.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired } from '../../model/causal/visible.ts';
 import { bodyEnd, bodyStart, type Crc32, newRow, seal } from '../engine/row.ts';
 import { actorFor, type Mine } from './actor-rule.ts';

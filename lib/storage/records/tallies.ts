@@ -3,8 +3,8 @@
  * live keys and those among them with an expiry, per database, the records that only wait to be
  * reaped, and the hints. The numbers of the tallies are stored: append only.
  */
-import type { Stamp } from '../../model/causal/record.ts';
 import { peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Count } from '../engine/background-scan.ts';
 import type { TallyChange } from '../engine/batch-row.ts';
 import type { Standing } from './standing.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from '../../base/runtime/ports.ts';
-import type { VersionVector } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { lastingPlace, type Place } from '../records/place.ts';
 
 /** Owners and fallbacks need no more actors than this at once. */

@@ -3,16 +3,9 @@
  * turn, in which the unit decides and gives all changes to `Drafts.commit`.
  */
 import { assert } from '../../base/assert.ts';
-import {
-  type Dot,
-  emptyRecord,
-  type Record,
-  type Sibling,
-  type Stamp,
-  siblingKind,
-  type VersionVector,
-} from '../../model/causal/record.ts';
-import { nothingSeen } from '../../model/causal/version-vector.ts';
+import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { type Dot, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, visible } from '../../model/causal/visible.ts';
 import { type Mine, noActors } from '../records/actor-rule.ts';
 import type { Current } from '../records/current.ts';

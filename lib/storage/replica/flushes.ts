@@ -5,8 +5,7 @@
  */
 import type { Later } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/record.ts';
-import type { StampClock } from '../../model/causal/stamp-clock.ts';
+import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
 import type { Change } from '../engine/batch-row.ts';
 import { copiesOf, readMeta, sealCopies } from '../engine/meta.ts';
 import type { Store } from '../engine/store.ts';

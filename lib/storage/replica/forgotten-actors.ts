@@ -6,8 +6,8 @@
 import { own } from '../../base/bytes.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { type Record, type VersionVector, withoutPast } from '../../model/causal/record.ts';
-import { join } from '../../model/causal/version-vector.ts';
+import { type Record, withoutPast } from '../../model/causal/record.ts';
+import { join, type VersionVector } from '../../model/causal/version-vector.ts';
 import type { Place } from '../records/place.ts';
 
 interface Forgotten {

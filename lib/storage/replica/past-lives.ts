@@ -3,7 +3,8 @@
  * expired key at once; a client that watches the key has to learn all the same that it was there.
  * Keys share a few thousand numbers, so now and then one seems to have lived that has not.
  */
-import type { Stamp } from '../../model/causal/record.ts';
+
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Place } from '../records/place.ts';
 
 const sharesMax = 2 ** 14;

@@ -5,8 +5,8 @@
  */
 
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp, VersionVector } from '../../model/causal/record.ts';
-import { type StampClock, stampOf, wallMsOf } from '../../model/causal/stamp-clock.ts';
+import { type Stamp, type StampClock, stampOf, wallMsOf } from '../../model/causal/stamp-clock.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 
 const logPeriodMs = 60_000;
 /**

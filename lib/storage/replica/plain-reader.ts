@@ -4,8 +4,9 @@
  */
 import { borrowedBytesMax, copied, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { type Stamp, siblingKind } from '../../model/causal/record.ts';
+import { siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { isExpired } from '../../model/causal/visible.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { newestStampIn, recordStart } from '../records/stored-record.ts';

@@ -11,13 +11,8 @@ import { after, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { inTurns } from '../../base/runtime/in-turns.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import {
-  plainSibling,
-  putCoveringAll,
-  type Record,
-  type Stamp,
-} from '../../model/causal/record.ts';
-import type { StampClock } from '../../model/causal/stamp-clock.ts';
+import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
+import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
 import { expiryIn, newestSeen, successorStamp } from '../../model/causal/successor.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { Visible } from '../../model/strings/update.ts';

@@ -6,8 +6,9 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { pruned, remove, type VersionVector, withoutPast } from '../../model/causal/record.ts';
+import { pruned, remove, withoutPast } from '../../model/causal/record.ts';
 import { soleExpiry } from '../../model/causal/successor.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired, isForgotten } from '../../model/causal/visible.ts';
 import type { FlushStamps } from '../records/flush-stamps.ts';
 import type { Place } from '../records/place.ts';

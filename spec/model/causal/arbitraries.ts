@@ -1,13 +1,12 @@
 /** Random dots, vectors and records that keep the invariant, for the property specs. */
 import fc from 'fast-check';
+import { type Record, type Sibling, siblingKind } from '../../../lib/model/causal/record.ts';
 import {
+  compareDots,
   type Dot,
-  type Record,
-  type Sibling,
-  siblingKind,
+  makeVersionVector,
   type VersionVector,
-} from '../../../lib/model/causal/record.ts';
-import { compareDots, makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
+} from '../../../lib/model/causal/version-vector.ts';
 
 export const u48 = fc.oneof(
   fc.nat({ max: 3 }),

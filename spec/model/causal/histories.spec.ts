@@ -15,7 +15,6 @@ import {
   replace,
   type Sibling,
   siblingKind,
-  type VersionVector,
 } from '../../../lib/model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { StampClock } from '../../../lib/model/causal/stamp-clock.ts';
@@ -24,6 +23,7 @@ import {
   covered,
   join,
   nothingSeen,
+  type VersionVector,
 } from '../../../lib/model/causal/version-vector.ts';
 
 type Seen = ReadonlySet<number>;

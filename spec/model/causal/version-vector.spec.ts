@@ -1,14 +1,15 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { Dot, VersionVector } from '../../../lib/model/causal/record.ts';
 import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
 import {
   compareVersions,
   covered,
+  type Dot,
   describeVersions,
   including,
   join,
   makeVersionVector,
+  type VersionVector,
 } from '../../../lib/model/causal/version-vector.ts';
 import { anyDot, anyVector, closeVector } from './arbitraries.ts';
 

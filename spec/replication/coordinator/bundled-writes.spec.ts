@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import type { Record, Stamp } from '../../../lib/model/causal/record.ts';
+import type { Record } from '../../../lib/model/causal/record.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { type Stamp, stampOf } from '../../../lib/model/causal/stamp-clock.ts';
 import { winner } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';

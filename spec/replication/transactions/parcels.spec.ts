@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { Parts } from '../../../lib/replication/coordinator/common/parts.ts';
+import type { Taken } from '../../../lib/replication/transactions/key-elements.ts';
 import { Parcels } from '../../../lib/replication/transactions/parcels.ts';
-import type { Taken } from '../../../lib/replication/transactions/unit.ts';
 import { Locator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 

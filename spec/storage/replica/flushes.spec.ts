@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { emptyRecord, put, remove, type Stamp } from '../../../lib/model/causal/record.ts';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { emptyRecord, put, remove } from '../../../lib/model/causal/record.ts';
+import { type Stamp, stampOf } from '../../../lib/model/causal/stamp-clock.ts';
 import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
 import { tallyLive } from '../../../lib/storage/records/tallies.ts';
 import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';

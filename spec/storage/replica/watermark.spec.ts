@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { Dot, Sibling } from '../../../lib/model/causal/record.ts';
+import type { Sibling } from '../../../lib/model/causal/record.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
+import type { Dot } from '../../../lib/model/causal/version-vector.ts';
 import {
   afterChange,
   noWatermark,

@@ -7,7 +7,8 @@
  * at once, else the failure of its Later.
  */
 import type { Later } from '../../../base/later.ts';
-import type { Record, VersionVector } from '../../../model/causal/record.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, Visible } from '../../../model/strings/update.ts';
 import type { Element } from '../../../storage/engine/element-keys.ts';
 

@@ -10,7 +10,7 @@ import type { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { RedisError } from '../../../base/errors.ts';
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
-import type { Stamp } from '../../../model/causal/record.ts';
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import { type Place, readPlace } from '../../../storage/records/place.ts';
 import type { Parts } from './parts.ts';
 

@@ -14,7 +14,7 @@ import type { Succession } from '../../../cluster/leadership/succession.ts';
 import type { Terms } from '../../../cluster/leadership/terms.ts';
 import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
-import type { Stamp } from '../../../model/causal/record.ts';
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { Locator } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';

@@ -7,7 +7,6 @@ import { assert } from '../../../base/assert.ts';
 import { emptyBytes, unborrowed } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
 import {
-  type Dot,
   merge,
   plainSibling,
   put,
@@ -17,9 +16,15 @@ import {
   replace,
   type Sibling,
   siblingKind,
-  type VersionVector,
 } from '../../../model/causal/record.ts';
-import { compareDots, covered, including, join } from '../../../model/causal/version-vector.ts';
+import {
+  compareDots,
+  covered,
+  type Dot,
+  including,
+  join,
+  type VersionVector,
+} from '../../../model/causal/version-vector.ts';
 import {
   holdsCollection,
   liveSiblings,

@@ -6,8 +6,8 @@
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { addVersionVector, readVersionVector } from '../../../model/causal/message-codec.ts';
-import type { VersionVector } from '../../../model/causal/record.ts';
 import { dotBytes } from '../../../model/causal/record-codec.ts';
+import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, Visible } from '../../../model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../../model/strings/update-codec.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';

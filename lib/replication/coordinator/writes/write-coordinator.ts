@@ -12,7 +12,7 @@
  */
 import { RedisError } from '../../../base/errors.ts';
 import type { Deferred, Later } from '../../../base/later.ts';
-import type { VersionVector } from '../../../model/causal/record.ts';
+import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update } from '../../../model/strings/update.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';

@@ -1,5 +1,6 @@
 /** What a write of a ring is to do, and what it does it with (quorum-write.ts). */
-import type { Record, VersionVector } from '../../../model/causal/record.ts';
+import type { Record } from '../../../model/causal/record.ts';
+import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Current } from '../../../storage/records/current.ts';
 import type { Decision } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';

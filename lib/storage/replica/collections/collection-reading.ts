@@ -6,7 +6,7 @@
 import { own } from '../../../base/bytes.ts';
 import { hashableKey } from '../../../base/hashable.ts';
 import { Deferred, isLater, type Later, nothing } from '../../../base/later.ts';
-import type { Dot } from '../../../model/causal/record.ts';
+import type { Dot } from '../../../model/causal/version-vector.ts';
 import { crateRange, elementRange, isCrate } from '../../engine/element-keys.ts';
 import type { Put, Range } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';

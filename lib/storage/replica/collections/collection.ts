@@ -8,22 +8,20 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { textIn } from '../../../base/bytes.ts';
-import {
-  type Dot,
-  type Stamp,
-  siblingKind,
-  type VersionVector,
-} from '../../../model/causal/record.ts';
+import { siblingKind } from '../../../model/causal/record.ts';
 import {
   decodeVersionVector,
   newWinnerView,
   peekWinner,
 } from '../../../model/causal/record-codec.ts';
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import {
   compareVersions,
   covered,
+  type Dot,
   join,
   nothingSeen,
+  type VersionVector,
 } from '../../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { Elements } from '../../../model/collections/elements.ts';

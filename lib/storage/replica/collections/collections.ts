@@ -7,7 +7,7 @@ import { own } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
-import type { Stamp } from '../../../model/causal/record.ts';
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import { isCrate } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isNamed } from '../../records/fills.ts';

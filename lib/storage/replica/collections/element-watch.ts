@@ -6,8 +6,11 @@
 import { textIn } from '../../../base/bytes.ts';
 import { nothing } from '../../../base/later.ts';
 import type { Random } from '../../../base/runtime/ports.ts';
-import type { VersionVector } from '../../../model/causal/record.ts';
-import { compareVersions, covered } from '../../../model/causal/version-vector.ts';
+import {
+  compareVersions,
+  covered,
+  type VersionVector,
+} from '../../../model/causal/version-vector.ts';
 import { elementKinds, isCrate } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isNamed } from '../../records/fills.ts';

@@ -4,8 +4,8 @@
  * are known, because such a row says which fills it has seen.
  */
 import { mapKey } from '../../../base/bytes.ts';
-import type { Dot, Sibling, VersionVector } from '../../../model/causal/record.ts';
-import { covered } from '../../../model/causal/version-vector.ts';
+import type { Sibling } from '../../../model/causal/record.ts';
+import { covered, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
 import { elementsIn, kindOf } from '../../../model/collections/crates.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 

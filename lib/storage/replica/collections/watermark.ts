@@ -11,7 +11,9 @@
  * It holds only for stamps of the node that keeps the count, which knows all that it has written
  * itself (rule: actor lifetime), and begins anew when something comes from others.
  */
-import type { Actor, Dot, Stamp } from '../../../model/causal/record.ts';
+
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Actor, Dot } from '../../../model/causal/version-vector.ts';
 
 export interface Watermark {
   readonly actor: Actor;

@@ -3,7 +3,7 @@
  * scanned. The hash trees implement it (replication/antientropy/hash-trees.ts), which are on a higher floor.
  */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import type { Stamp } from '../../../model/causal/record.ts';
+import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 
 /** Where a record lies in the hash space. */
 export interface Hashed {
