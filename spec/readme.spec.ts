@@ -11,10 +11,15 @@ const manifest = JSON.parse(read('package.json')) as {
   readonly devDependencies: Readonly<Record<string, string>>;
   readonly scripts: Readonly<Record<string, string>>;
 };
+const manual = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter(
+  (name) => name.endsWith('.md'),
+);
 const pages = [
   'README.md',
   'CONTRIBUTING.md',
-  ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`),
+  'CHANGELOG.md',
+  'spec/README.md',
+  ...manual.map((name) => `docs/${name}`),
 ];
 
 /** Names of the headings of a page as GitHub makes them into anchors. */
@@ -35,10 +40,18 @@ describe('README and docs', () => {
     });
   }
 
-  it('README fits on few screens and has a way to every page', () => {
+  it('README is short and links to the manual and the contributor guide', () => {
     const readme = read('README.md');
     expect(Buffer.byteLength(readme)).to.be.below(8192);
-    for (const page of pages.slice(1)) expect(readme).to.include(`](${page})`);
+    for (const page of ['docs/README.md', 'CONTRIBUTING.md'])
+      expect(readme).to.include(`](${page})`);
+  });
+
+  it('docs/README.md lists every page', () => {
+    const contents = read('docs/README.md');
+    for (const page of manual) {
+      if (page !== 'README.md') expect(contents).to.include(`](${page})`);
+    }
   });
 
   it('every link leads to a file and a heading that exist', () => {
@@ -60,8 +73,8 @@ describe('README and docs', () => {
     expect(missing).to.deep.equal([]);
   });
 
-  it('every rule that a comment names is in docs/rules.md', () => {
-    const rules = [...read('docs/rules.md').matchAll(/^### (.*)$/gm)].map((match) =>
+  it('every rule that a comment names is in docs/internals/invariants.md', () => {
+    const rules = [...read('docs/internals/invariants.md').matchAll(/^### (.*)$/gm)].map((match) =>
       (match[1] ?? '').toLowerCase(),
     );
     const sources = ['lib', 'spec', 'bench'].flatMap((folder) =>
@@ -79,8 +92,8 @@ describe('README and docs', () => {
     for (const rule of new Set(cited)) expect(rules).to.include(rule);
   });
 
-  it('docs/architecture.md gives the purpose of every folder of lib', () => {
-    const text = read('docs/architecture.md');
+  it('docs/internals/architecture.md gives the purpose of every folder of lib', () => {
+    const text = read('docs/internals/architecture.md');
     for (const entry of readdirSync(join(root, 'lib'), { withFileTypes: true })) {
       if (entry.isDirectory())
         expect(text).to.match(new RegExp(`^\\| \\d+ \\| \`${entry.name}/\``, 'm'));

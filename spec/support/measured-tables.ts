@@ -102,7 +102,7 @@ export function headlineSection(): string {
   const [oneSet, , oneGet] = ratios('node');
   const [ringSet, , ringGet] = ratios('ring');
   return [
-    `- **Faults** on five real processes (killed, cut off, power lost, disks damaged, clocks wrong): ${faults} ([Reliability](docs/reliability.md)).`,
-    `- **Speed**: on the same two cores one node takes ${oneSet} of the \`SET\`s and ${oneGet} of the \`GET\`s of redis-server without persistence, three nodes together ${ringSet} and ${ringGet} ([Performance](docs/performance.md)).`,
+    `- **Faults** on five real processes (killed, cut off, power lost, disks damaged, clocks wrong): ${faults} ([Reliability](docs/internals/testing.md)).`,
+    `- **Speed**: on the same two cores one node takes ${oneSet} of the \`SET\`s and ${oneGet} of the \`GET\`s of redis-server without persistence, three nodes together ${ringSet} and ${ringGet} ([Performance](docs/reference/benchmarks.md)).`,
   ].join('\n');
 }

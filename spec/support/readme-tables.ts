@@ -120,15 +120,19 @@ interface Section {
 }
 
 export const sections: readonly Section[] = [
-  { name: 'errors', page: 'docs/commands.md', make: errorSection },
-  { name: 'commands', page: 'docs/commands.md', make: commandSection },
-  { name: 'dynamo', page: 'docs/commands.md', make: dynamoSection },
-  { name: 'directives', page: 'docs/configuration.md', make: directiveSection },
-  { name: 'redis-directives', page: 'docs/configuration.md', make: redisDirectiveSection },
-  { name: 'faults', page: 'docs/reliability.md', make: faultSection },
-  { name: 'months', page: 'docs/reliability.md', make: monthsSection },
-  { name: 'speed', page: 'docs/performance.md', make: speedSection },
-  { name: 'command-speed', page: 'docs/performance.md', make: commandSpeedSection },
+  { name: 'errors', page: 'docs/reference/errors.md', make: errorSection },
+  { name: 'commands', page: 'docs/reference/commands.md', make: commandSection },
+  { name: 'dynamo', page: 'docs/reference/dyn-commands.md', make: dynamoSection },
+  { name: 'directives', page: 'docs/reference/configuration.md', make: directiveSection },
+  {
+    name: 'redis-directives',
+    page: 'docs/reference/configuration.md',
+    make: redisDirectiveSection,
+  },
+  { name: 'faults', page: 'docs/internals/testing.md', make: faultSection },
+  { name: 'months', page: 'docs/internals/testing.md', make: monthsSection },
+  { name: 'speed', page: 'docs/reference/benchmarks.md', make: speedSection },
+  { name: 'command-speed', page: 'docs/reference/benchmarks.md', make: commandSpeedSection },
   { name: 'headline', page: 'README.md', make: headlineSection },
 ];
 
