@@ -188,6 +188,10 @@ describe('the structure of lib', () => {
     expect(sources.flatMap(purityFaults)).to.deep.equal([]);
   });
 
+  it('has no import cycles between files, type imports included', () => {
+    expect(findCycles(sources)).to.deep.equal([]);
+  });
+
   it('has no import cycles between folders', () => {
     expect(findCycles(sources, posix.dirname)).to.deep.equal([]);
   });

@@ -16,12 +16,18 @@ import { evaluate, fromBytes, messageOf } from './run.ts';
 import { openSession } from './session.ts';
 import { badName, libraryShebang, namePattern } from './shebang.ts';
 import { SyntaxFault } from './syntax/lexer.ts';
-import { caught, failCall, LuaError } from './values/failure.ts';
+import { caught, failCall } from './values/failure.ts';
 import { machine } from './values/machine.ts';
 import { isText, textOf } from './values/numbers.ts';
-import { Table } from './values/table.ts';
 import { pairsOf } from './values/traversal.ts';
-import { type LuaFunction, none, type Results, type Value } from './values/value.ts';
+import {
+  LuaError,
+  type LuaFunction,
+  none,
+  type Results,
+  Table,
+  type Value,
+} from './values/value.ts';
 
 interface Registered extends LibraryFunction {
   readonly callback: LuaFunction;

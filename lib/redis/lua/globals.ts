@@ -14,8 +14,8 @@ import { redisLibrary } from './redis-library.ts';
 import { stringMetatable } from './values/call.ts';
 import { fail } from './values/failure.ts';
 import { isText, textOf } from './values/numbers.ts';
-import { Table } from './values/table.ts';
 import type { Value } from './values/value.ts';
+import { Table } from './values/value.ts';
 
 type Entries = { readonly [name: string]: Value };
 

@@ -6,12 +6,12 @@ import { stringArgument } from './library/arguments.ts';
 import { tagged, toValue, utf8Of } from './replies.ts';
 import { session } from './session.ts';
 import { sha1 } from './sha1.ts';
-import { failMemory, LuaError } from './values/failure.ts';
+import { failMemory } from './values/failure.ts';
 import { bytesFrom, sharedBytesFrom } from './values/latin1.ts';
 import { machine, spendBytes, step, stringBytesMax } from './values/machine.ts';
 import { isText, toNumber } from './values/numbers.ts';
-import type { Table } from './values/table.ts';
-import { none, type Results, type Value } from './values/value.ts';
+import type { Table } from './values/value.ts';
+import { LuaError, none, type Results, type Value } from './values/value.ts';
 
 /** All arguments of one command together. */
 const commandBytesMax = 4 * stringBytesMax;

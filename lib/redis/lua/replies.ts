@@ -5,12 +5,11 @@ import type { CommandReply, ScriptReply } from './host.ts';
 import { untilZero } from './library/patterns.ts';
 import { replacedAll } from './library/replacing.ts';
 import { enter, leave } from './values/call.ts';
-import { LuaError } from './values/failure.ts';
 import { bytesFrom, textFrom } from './values/latin1.ts';
 import { spend, spendBytes, step, stringBytesMax } from './values/machine.ts';
-import { Table } from './values/table.ts';
 import { pairsOf } from './values/traversal.ts';
 import type { Value } from './values/value.ts';
+import { LuaError, Table } from './values/value.ts';
 
 const wordsPerLevel = 80;
 /** As Redis marks what a command has answered, so that INFO counts it once. */

@@ -4,12 +4,12 @@ import { resetJson } from './library/json.ts';
 import { errorOf, ReplyMaker, utf8Of } from './replies.ts';
 import { openSession } from './session.ts';
 import type { Chunk } from './values/chunk.ts';
-import { caught, type LuaError } from './values/failure.ts';
+import { caught } from './values/failure.ts';
 import { textFrom } from './values/latin1.ts';
 import { machine } from './values/machine.ts';
 import { isText, textOf } from './values/numbers.ts';
-import { Table } from './values/table.ts';
-import { first, type Results, type Value } from './values/value.ts';
+import type { LuaError } from './values/value.ts';
+import { first, type Results, Table, type Value } from './values/value.ts';
 
 /** By the text, because a script may catch such an error and raise it again. */
 const exhausted = /(?:^|: )(?:not enough memory|(?:C )?stack overflow)$/;

@@ -8,7 +8,7 @@ import { sha1 } from './sha1.ts';
 import { scriptShebang } from './shebang.ts';
 import { SyntaxFault } from './syntax/lexer.ts';
 import { textFrom } from './values/latin1.ts';
-import { Table } from './values/table.ts';
+import { Table } from './values/value.ts';
 
 const globals = globalsWith({ KEYS: new Table(), ARGV: new Table() });
 

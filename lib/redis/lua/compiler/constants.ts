@@ -3,8 +3,8 @@
  * once, when a script is compiled.
  */
 import type { Expression } from '../syntax/tree.ts';
-import { Table } from '../values/table.ts';
 import type { LuaFunction, Value } from '../values/value.ts';
+import { Table } from '../values/value.ts';
 
 /** Functions of libraries that always return one value, so that it need not be checked. */
 const singles = new WeakSet<LuaFunction>();

@@ -1,7 +1,7 @@
 /** What compiled code calls, under the names that it uses. */
 import { callable, callSpread, metamethod, overflow } from '../values/call.ts';
 import { pausable, started, startedSpread } from '../values/coroutine.ts';
-import { failCall, failOperation } from '../values/failure.ts';
+import { failCall } from '../values/failure.ts';
 import { depthMax, machine, refuel } from '../values/machine.ts';
 import { toNumber } from '../values/numbers.ts';
 import {
@@ -25,9 +25,17 @@ import {
   setIndex,
   subtract,
 } from '../values/operators.ts';
-import { Table } from '../values/table.ts';
 import { itemsOf, pairsOf, stepsOf } from '../values/traversal.ts';
-import { all, first, type LuaFunction, none, type Results, type Value } from '../values/value.ts';
+import {
+  all,
+  failOperation,
+  first,
+  type LuaFunction,
+  none,
+  type Results,
+  Table,
+  type Value,
+} from '../values/value.ts';
 
 /** `object:name` */
 function method(object: Value, name: string): LuaFunction {

@@ -8,7 +8,7 @@ import type {
   Variable,
 } from '../syntax/tree.ts';
 import { isOpen } from '../syntax/tree.ts';
-import type { Table } from '../values/table.ts';
+import type { Table } from '../values/value.ts';
 import type { Constants } from './constants.ts';
 import { ExpressionEmitter } from './expressions.ts';
 import { labelOf, quoted, typeOf } from './facts.ts';

@@ -2,8 +2,8 @@
 import { failArgument, failType } from '../values/failure.ts';
 import { numberText, toNumber } from '../values/numbers.ts';
 import { failSealed } from '../values/operators.ts';
-import { Table } from '../values/table.ts';
 import type { LuaFunction, Value } from '../values/value.ts';
+import { Table } from '../values/value.ts';
 
 export function numberArgument(value: Value, number: number): number {
   return typeof value === 'number' ? value : (toNumber(value) ?? failType(number, 'number', value));

@@ -1,19 +1,20 @@
 /** The functions of Lua that are globals. */
 import { single } from '../compiler/constants.ts';
 import { invoke, metamethod, metatableOf } from '../values/call.ts';
-import { caught, fail, failArgument, LuaError } from '../values/failure.ts';
+import { caught, fail, failArgument } from '../values/failure.ts';
 import { machine, spend, step } from '../values/machine.ts';
 import { isText, numberText, textOf, toNumber } from '../values/numbers.ts';
 import { equal, failSealed, index } from '../values/operators.ts';
-import { Table } from '../values/table.ts';
 import { next } from '../values/traversal.ts';
 import {
   first,
   isList,
   isTrue,
+  LuaError,
   type LuaFunction,
   none,
   type Results,
+  Table,
   typeName,
   Userdata,
   type Value,

@@ -1,9 +1,11 @@
 /** The library `coroutine`. */
+
+import { position } from '../values/call-stack.ts';
 import { Coroutine, pause } from '../values/coroutine.ts';
-import { caught, failArgument, LuaError, position } from '../values/failure.ts';
+import { caught, failArgument } from '../values/failure.ts';
 import { machine } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
-import { all, type LuaFunction, type Results, type Value } from '../values/value.ts';
+import { all, LuaError, type LuaFunction, type Results, type Value } from '../values/value.ts';
 
 /** Functions of libraries cannot be coroutines. */
 function create(body: Value): Coroutine {

@@ -4,8 +4,8 @@ import { fail } from '../values/failure.ts';
 import { textFrom } from '../values/latin1.ts';
 import { spend, spendBytes } from '../values/machine.ts';
 import { parseNumber } from '../values/numbers.ts';
-import { Table } from '../values/table.ts';
 import type { Userdata, Value } from '../values/value.ts';
+import { Table } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
 
 const wordsPerLevel = 60;

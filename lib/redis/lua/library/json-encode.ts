@@ -4,9 +4,8 @@ import { enter, leave } from '../values/call.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import { general } from '../values/numbers.ts';
-import { Table } from '../values/table.ts';
 import { pairsOf } from '../values/traversal.ts';
-import { typeName, Userdata, type Value } from '../values/value.ts';
+import { Table, typeName, Userdata, type Value } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
 import { replacedAll } from './replacing.ts';
 

@@ -1,8 +1,7 @@
 /** The library `cjson`. */
 import { single } from '../compiler/constants.ts';
 import { failArgument } from '../values/failure.ts';
-import { Table } from '../values/table.ts';
-import { Userdata, type Value } from '../values/value.ts';
+import { Table, Userdata, type Value } from '../values/value.ts';
 import { stringArgument } from './arguments.ts';
 import { JsonDecoder } from './json-decode.ts';
 import { jsonEncode } from './json-encode.ts';

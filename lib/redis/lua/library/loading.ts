@@ -2,11 +2,10 @@
 import { compile } from '../compiler/compile.ts';
 import { SyntaxFault } from '../syntax/lexer.ts';
 import { invoke } from '../values/call.ts';
-import { exhausted, LuaError, noMemory } from '../values/failure.ts';
-import { machine, spend, stringBytesMax } from '../values/machine.ts';
+import { exhausted, machine, noMemory, spend, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
-import type { Table } from '../values/table.ts';
-import { first, type LuaFunction, type Results, type Value } from '../values/value.ts';
+import type { Table } from '../values/value.ts';
+import { first, LuaError, type LuaFunction, type Results, type Value } from '../values/value.ts';
 import { functionArgument, stringArgument } from './arguments.ts';
 
 /** What a source costs however short it is, and for each of its bytes. */

@@ -6,7 +6,7 @@ import { enter, invoke, leave } from '../values/call.ts';
 import { fail } from '../values/failure.ts';
 import { spend } from '../values/machine.ts';
 import { lessThan } from '../values/operators.ts';
-import type { Table } from '../values/table.ts';
+import type { Table } from '../values/value.ts';
 import { first, isTrue, type LuaFunction, type Value } from '../values/value.ts';
 
 const wordsPerSort = 400;

@@ -4,8 +4,8 @@ import { invoke } from '../values/call.ts';
 import { fail, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, step, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
-import type { Table } from '../values/table.ts';
 import { pairsOf } from '../values/traversal.ts';
+import type { Table } from '../values/value.ts';
 import { first, none, type Results, typeName, type Value } from '../values/value.ts';
 import {
   functionArgument,

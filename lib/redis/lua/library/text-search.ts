@@ -4,13 +4,13 @@ import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spendBytes, step, stringBytesMax } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import { index, made } from '../values/operators.ts';
-import { Table } from '../values/table.ts';
 import {
   first,
   isTrue,
   type LuaFunction,
   none,
   type Results,
+  Table,
   typeName,
   type Value,
 } from '../values/value.ts';

@@ -1,8 +1,17 @@
 /** Calls that do not stand in a script's own code: by libraries and by metamethods. */
-import { exhausted, failCall, LuaError, position } from './failure.ts';
-import { depthMax, machine, spend } from './machine.ts';
-import { Table } from './table.ts';
-import { first, isList, type LuaFunction, type Results, type Value } from './value.ts';
+
+import { position } from './call-stack.ts';
+import { failCall } from './failure.ts';
+import { depthMax, exhausted, machine, spend } from './machine.ts';
+import {
+  first,
+  isList,
+  LuaError,
+  type LuaFunction,
+  type Results,
+  Table,
+  type Value,
+} from './value.ts';
 
 /** Words of stack that a call takes beside those of the function itself. */
 const wordsPerCall = 60;

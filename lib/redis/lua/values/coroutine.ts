@@ -5,15 +5,14 @@
  * on the way: Lua 5.1 has the same limit.
  */
 import { enter } from './call.ts';
-import { exhausted, LuaError } from './failure.ts';
-import { machine, spend } from './machine.ts';
+import { exhausted, machine, spend, Thread } from './machine.ts';
 import {
   all,
+  LuaError,
   type LuaFunction,
   none,
   type Pausing,
   type Results,
-  Thread,
   type Value,
 } from './value.ts';
 

@@ -6,28 +6,30 @@
  * what is there and one more.
  */
 import { spend } from './machine.ts';
-import type { Value } from './value.ts';
+
+/** A table key, an array index, or undefined for a free slot. */
+type Slot<Key> = Key | number | undefined;
 
 /** The table that is laid out. */
-interface Held {
-  get(key: Value): Value;
+interface Held<Key> {
+  get(key: Key): unknown;
 }
 
 /** Stands in for a table of which no key has been cleared. */
-const noneCleared: Held = { get: (key) => (key === undefined ? undefined : true) };
+const noneCleared: Held<unknown> = { get: (key) => (key === undefined ? undefined : true) };
 
-export class Layout {
+export class Layout<Key> {
   /** Keys up to this number lie in the array. */
   slots: number;
   /** By node; undefined: free. A key that was cleared stays until its node is needed. */
-  keys: Value[];
+  keys: Slot<Key>[];
   /** The nodes by their keys; made when a key is looked for, which a traversal does not do. */
-  #places: Map<Value, number> | undefined;
+  #places: Map<Slot<Key>, number> | undefined;
   /** Nodes from here on are taken. */
   #free: number;
 
   /** `entries`: the keys so far, in the order in which they came; none has been cleared. */
-  constructor(slots: number, nodes: number, entries: readonly Value[]) {
+  constructor(slots: number, nodes: number, entries: readonly Slot<Key>[]) {
     this.slots = slots;
     this.keys = nodesFor(nodes);
     this.#free = this.keys.length;
@@ -35,7 +37,7 @@ export class Layout {
   }
 
   /** The node of a key; -1: it has none. */
-  placeOf(key: Value): number {
+  placeOf(key: Slot<Key>): number {
     if (this.#places === undefined) {
       this.#places = new Map();
       for (const [node, known] of this.keys.entries()) {
@@ -46,12 +48,12 @@ export class Layout {
   }
 
   /** A key that the table has not had, or has cleared. */
-  insert(key: Value, held: Held): void {
+  insert(key: Slot<Key>, held: Held<Slot<Key>>): void {
     if (!this.#isSlot(key) && this.placeOf(key) < 0) this.#add(key, held);
   }
 
   /** A key that has no node. */
-  #add(key: Value, held: Held): void {
+  #add(key: Slot<Key>, held: Held<Slot<Key>>): void {
     if (this.#isSlot(key)) return;
     const main = mainNode(key, this.keys.length);
     const holder = this.keys[main];
@@ -69,11 +71,11 @@ export class Layout {
     }
   }
 
-  #isSlot(key: Value): boolean {
+  #isSlot(key: Slot<Key>): boolean {
     return isIndex(key) && key <= this.slots;
   }
 
-  #put(key: Value, node: number): void {
+  #put(key: Slot<Key>, node: number): void {
     this.keys[node] = key;
     this.#places?.set(key, node);
   }
@@ -86,9 +88,9 @@ export class Layout {
     return -1;
   }
 
-  #renew(key: Value, held: Held): void {
+  #renew(key: Slot<Key>, held: Held<Slot<Key>>): void {
     const { slots, keys } = this;
-    const isLive = (known: Value): boolean => held.get(known) !== undefined;
+    const isLive = (known: Slot<Key>): boolean => held.get(known) !== undefined;
     spend(slots + keys.length);
     const items = Array.from({ length: slots }, (_, at) => at + 1).filter(isLive);
     const entries = keys.filter(isLive);
@@ -102,13 +104,13 @@ export class Layout {
 }
 
 /** A key that an array can have. */
-export function isIndex(key: Value): key is number {
+export function isIndex(key: unknown): key is number {
   return typeof key === 'number' && key >= 1 && key <= 2 ** 26 && Number.isInteger(key);
 }
 
-function nodesFor(count: number): Value[] {
+function nodesFor(count: number): undefined[] {
   const length = count === 0 ? 0 : 2 ** Math.ceil(Math.log2(count));
-  return new Array<Value>(length).fill(undefined);
+  return new Array<undefined>(length).fill(undefined);
 }
 
 /** The largest power of two of which more than half would be in use. */
@@ -130,7 +132,7 @@ function slotsFor(indices: readonly number[]): number {
 const double = new Float64Array(1);
 const halves = new Uint32Array(double.buffer);
 
-function mainNode(key: Value, nodes: number): number {
+function mainNode(key: unknown, nodes: number): number {
   if (typeof key === 'string') return hashOf(key) & (nodes - 1);
   if (typeof key === 'boolean') return Number(key) & (nodes - 1);
   if (typeof key !== 'number' || key === 0) return 0;

@@ -6,7 +6,6 @@
  * hang.
  */
 import type { Chunk } from './chunk.ts';
-import type { Thread } from './value.ts';
 
 /** Steps between two checks; they take a millisecond or less. */
 const stepsPerCheck = 50_000;
@@ -86,4 +85,17 @@ export function spend(steps: number): void {
 
 export function spendBytes(bytes: number): void {
   spend(bytes / bytesPerStep);
+}
+
+/** A coroutine (coroutine.ts). */
+export abstract class Thread {
+  abstract status: 'suspended' | 'running' | 'normal' | 'dead';
+}
+
+export const noMemory = 'not enough memory';
+
+/** Notes that the run has reached a limit of its memory or stack, of which this message tells. */
+export function exhausted(message: string): string {
+  machine.wasExhausted = true;
+  return message;
 }

@@ -3,11 +3,10 @@
  * Compiled code calls them by name. Operands are counted from 0, as in `Site.names`.
  */
 import { invokeMetamethod, metamethod, stringMetatable } from './call.ts';
-import { exhausted, failOperand, failOperation, noMemory } from './failure.ts';
-import { machine, spendBytes, stringBytesMax } from './machine.ts';
+import { failOperand } from './failure.ts';
+import { exhausted, machine, noMemory, spendBytes, stringBytesMax } from './machine.ts';
 import { isText, numberText, textOf, toNumber } from './numbers.ts';
-import { Table } from './table.ts';
-import { isTrue, typeName, type Value } from './value.ts';
+import { failOperation, isTrue, Table, typeName, type Value } from './value.ts';
 
 /** Up to it a string costs no more than the step that handles it. */
 const shortChars = 1000;

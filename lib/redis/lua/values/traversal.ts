@@ -1,9 +1,8 @@
 /** `for ... in`: tables are walked through without a call for each step. */
 import { callable, enter, leave } from './call.ts';
-import { failOperation, failType } from './failure.ts';
+import { failType } from './failure.ts';
 import { step } from './machine.ts';
-import { Table } from './table.ts';
-import { isList, type LuaFunction, none, type Value } from './value.ts';
+import { failOperation, isList, type LuaFunction, none, Table, type Value } from './value.ts';
 
 /** Words of stack. */
 const wordsPerStep = 30;
