@@ -10,7 +10,7 @@
  *      `ring.requireAll('units', 'EVAL')` throws what a client is told otherwise:
  *      `-ERR EVAL has to wait until all members run this version; n2 does not`.
  *
- * `ring` is the `RingView` in `Parts`; commands have the same two questions in `Ports.members`.
+ * `ring` is the `RingView`; commands have the same two questions in `ClusterPort.members`.
  *
  * A member that is away counts by what it said last. For one that this process has never heard, the
  * disk remembers what all members could do together, and so do the others: a node that has just

@@ -16,6 +16,8 @@ import { firstLayout } from '../../model/ring/claim.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { SmallFiles } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
+import { databasesMax } from '../../storage/records/flush-stamps.ts';
+import { tallyLive } from '../../storage/records/tallies.ts';
 import type { MemberFacts } from '../gossip/member-facts.ts';
 import {
   type PeerAddress,
@@ -24,7 +26,6 @@ import {
   type Transport,
 } from '../transport/transport.ts';
 import { Addresses } from './addresses.ts';
-import { emptied } from './emptying.ts';
 import { Gathering } from './gathering.ts';
 import {
   checkAgainst,
@@ -360,5 +361,35 @@ export class Founding {
 
   #every(periodMs: number, run: () => void): void {
     this.#timers.push(this.#ports.system.timers.every(periodMs, run));
+  }
+}
+
+/** How long the removal of what is deleted is waited for. */
+const removalMs = 10_000;
+const pollMs = 50;
+
+const whatElse = "or start it with an empty 'dir' and with seeds";
+
+/**
+ * Whether a node has nothing to lose, so that it may give up its ring for another one. What was
+ * deleted or flushed leaves the storage within seconds.
+ * Settles once the storage is empty; fails with a RedisError that says what is in the way. */
+async function emptied(store: Store, system: System, databases: number): Promise<void> {
+  const { clock, timers } = system;
+  const untilMs = clock.monotonicMs() + removalMs;
+  while (store.records > 0) {
+    refuseIfInUse(store, databases);
+    if (clock.monotonicMs() > untilMs) {
+      throw new RedisError(`ERR node is not empty yet: wait for what was deleted, ${whatElse}`);
+    }
+    await pause(timers, pollMs);
+  }
+}
+
+function refuseIfInUse(store: Store, databases: number): void {
+  for (let db = 0; db < databasesMax; db += 1) {
+    if (store.tally(tallyLive(db)) === 0) continue;
+    const way = db < databases ? 'FLUSHALL' : 'FUNCTION FLUSH';
+    throw new RedisError(`ERR node is not empty: ${way}, ${whatElse}`);
   }
 }

@@ -13,10 +13,9 @@ import { Deferred, type Later } from '../../base/later.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { Complaints } from './complaints.ts';
-import { Deadlines } from './deadlines.ts';
 import { addressText, Dialler, type DiallerPorts, failed } from './dialler.ts';
 import { AcceptorHandshake, DiallerHandshake, nonceBytes, type Party } from './handshake.ts';
-import { pulseMs, silenceMsLeast, unprovenLinksMax } from './limits.ts';
+import { deadlineStepMs, pulseMs, silenceMsLeast, unprovenLinksMax } from './limits.ts';
 import { requestKindMax } from './peer-frames.ts';
 import { type LinkWorld, PeerLink } from './peer-link.ts';
 import { ServedLink, type ServedLinkPorts } from './served-link.ts';
@@ -351,5 +350,44 @@ export class PeerTransport implements Transport {
     this.#woken = [];
     this.#isFlushDue = false;
     for (const link of woken) link.flush();
+  };
+}
+
+/**
+ * One timer for the deadlines of all calls. Most calls are answered long before, so it runs about
+ * once per time-out and finds little, instead of being set and cancelled for every call.
+ */
+class Deadlines {
+  readonly #system: System;
+  /**
+   * Ends the calls that are due; returns the earliest deadline of the others, infinity if there is
+   * none.
+   */
+  readonly #expire: (nowMs: number) => number;
+  #timer: Timer | undefined;
+  #nextAtMs = Number.POSITIVE_INFINITY;
+
+  constructor(system: System, expire: (nowMs: number) => number) {
+    this.#system = system;
+    this.#expire = expire;
+  }
+
+  /** Adds a deadline. */
+  add(deadlineAtMs: number, nowMs: number): void {
+    if (deadlineAtMs >= this.#nextAtMs) return;
+    this.#timer?.cancel();
+    this.#nextAtMs = Math.ceil(deadlineAtMs / deadlineStepMs) * deadlineStepMs;
+    this.#timer = this.#system.timers.after(this.#nextAtMs - nowMs, this.#look);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  readonly #look = (): void => {
+    this.#nextAtMs = Number.POSITIVE_INFINITY;
+    const nowMs = this.#system.clock.monotonicMs();
+    const earliestAtMs = this.#expire(nowMs);
+    if (earliestAtMs < Number.POSITIVE_INFINITY) this.add(earliestAtMs, nowMs);
   };
 }

@@ -2,17 +2,27 @@
  * DYN.EXPLAIN: which version of a key, or of an element, each owner holds, and which hints are
  * under way.
  */
+
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { HintKind } from '../../storage/records/standing.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { askAll } from './common/ask-all.ts';
 import type { Explanation } from './common/coordinator.ts';
 import { readHead } from './common/heads.ts';
 import { holdingOf, nothingHeld } from './common/holding.ts';
-import type { AskingParts, Parts } from './common/parts.ts';
+import type { AskingParts, SlotHashes } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { encodeRead } from './reads/read-messages.ts';
 
-export type KnowledgeParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring' | 'trees'>;
+export interface KnowledgeParts {
+  readonly hints: HintStore;
+  readonly mac: (bytes: Buffer) => Buffer;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly trees: SlotHashes;
+}
 
 /** The knowledge of one member. Sent as JSON, because speed does not matter here. */
 export interface Knowledge {
@@ -78,6 +88,9 @@ export async function ownKnowledge(parts: KnowledgeParts, place: Place): Promise
   };
 }
 
-export function requestFor(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Buffer {
+export function requestFor(
+  parts: { readonly replica: Replica; readonly ring: RingView },
+  place: Place,
+): Buffer {
   return encodeRead(readHead(parts, place), 'whole', Buffer.alloc(0));
 }

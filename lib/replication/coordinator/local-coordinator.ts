@@ -42,7 +42,7 @@ export interface LocalCoordinatorOptions {
   readonly layout: () => number;
   readonly partitions: number;
   readonly locator: Locator;
-  /** See `Parts`. */
+  /** See `RingCoordinatorDeps`. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** The running counts of storage/engine/store.ts. */
   readonly tally: (index: number) => number;

@@ -14,7 +14,6 @@ import {
 } from '../../storage/replica/rows/slot-counts.ts';
 import type { Scanner } from '../../storage/replica/scanner.ts';
 import type { Page } from './common/coordinator.ts';
-import type { Parts } from './common/parts.ts';
 import { type ScanParts, scanRing } from './ring-scan.ts';
 
 /** The number of keys of a slot at this node, also if another node is its master. */
@@ -40,7 +39,7 @@ export class OwnSlots {
   }
 
   /** Reads the rows of the slots until all rows have been counted. */
-  count({ scanner }: Pick<Parts, 'scanner'>): Later<SlotCount> {
+  count({ scanner }: { readonly scanner: Scanner }): Later<SlotCount> {
     const slots = this.#maps.ofSelf();
     return this.#counts.complete ? this.#counts.sum(slots) : scanner.count(clusterDatabase, slots);
   }

@@ -6,14 +6,17 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { after } from '../../base/later.ts';
 import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Gates } from './common/gates.ts';
-import type { Parts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { ownKnowledge } from './explain.ts';
+import type { ElementServiceDeps } from './reads/element-service.ts';
 import { ElementService } from './reads/element-service.ts';
 import { decodeRead } from './reads/read-messages.ts';
+import type { ReadServiceDeps } from './reads/read-service.ts';
 import { ReadService } from './reads/read-service.ts';
 import { decodeFlush, encodeStamp } from './ring-flush.ts';
+import type { ScanParts } from './ring-scan.ts';
 import {
   decodeDatabase,
   decodeScan,
@@ -24,9 +27,20 @@ import {
 } from './ring-scan.ts';
 import { ownSlotHashes } from './slot-holders.ts';
 import { answerEach } from './writes/bundled-forwards.ts';
+import type { ForwardServiceDeps } from './writes/forward-service.ts';
 import { ForwardService } from './writes/forward-service.ts';
+import type { KeepServiceDeps } from './writes/keep-service.ts';
 import { KeepService } from './writes/keep-service.ts';
 import type { WriteCoordinator } from './writes/write-coordinator.ts';
+
+interface PeerServiceDeps
+  extends ScanParts,
+    ForwardServiceDeps,
+    KeepServiceDeps,
+    ReadServiceDeps,
+    ElementServiceDeps {
+  readonly newestStamp: () => Stamp;
+}
 
 /** What a peer asks for: an answer, that something be kept here, or that a write be coordinated. */
 export type Service = 'read' | 'keep' | 'coordinate';
@@ -37,12 +51,17 @@ export interface PeerServicePorts {
 }
 
 export class PeerService {
-  readonly #parts: Parts;
+  readonly #parts: PeerServiceDeps;
   readonly #forwards: ForwardService;
   readonly #refuse: PeerServicePorts['refuse'];
 
   /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
-  constructor(parts: Parts, here: WriteCoordinator, gates: Gates, ports: PeerServicePorts) {
+  constructor(
+    parts: PeerServiceDeps,
+    here: WriteCoordinator,
+    gates: Gates,
+    ports: PeerServicePorts,
+  ) {
     this.#parts = parts;
     this.#refuse = ports.refuse;
     this.#forwards = new ForwardService(parts, here, gates);

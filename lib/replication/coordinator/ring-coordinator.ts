@@ -5,15 +5,26 @@
 import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { after, type Deferred, isLater, type Later } from '../../base/later.ts';
-import type { Ticket } from '../../cluster/leadership/hold-back.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { HoldBack, Ticket } from '../../cluster/leadership/hold-back.ts';
+import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
-import type { Cohort } from '../../cluster/leadership/under-way.ts';
+import type { Cohort, UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { Locator, Place } from '../../storage/records/place.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
+import type { Scanner } from '../../storage/replica/scanner.ts';
 import { ownRequest, ownUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
@@ -28,8 +39,20 @@ import type {
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import type { Parts, Quorum } from './common/parts.ts';
+import type { Damage } from './common/damage.ts';
+import type { DelayLine } from './common/delay-line.ts';
+import type { Expiries } from './common/expiries.ts';
+import type { OperationCounts } from './common/operation-counts.ts';
+import type {
+  LeadershipView,
+  OperationSettings,
+  Quorum,
+  SlotHashes,
+  TermsView,
+} from './common/parts.ts';
 import { allRoutes, isCoordinatedHere, ownerRoutes } from './common/routes.ts';
+import type { Throttle } from './common/throttle.ts';
+import type { Undelivered } from './common/undelivered.ts';
 import { readsNothing } from './common/update-core.ts';
 import { explain } from './explain.ts';
 import { holders } from './holders.ts';
@@ -43,6 +66,50 @@ import { BundledForwards } from './writes/bundled-forwards.ts';
 import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
 import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
 import type { Needs, WriteCoordinator } from './writes/write-coordinator.ts';
+
+export interface RingCoordinatorDeps {
+  readonly system: System;
+  readonly store: Store;
+  readonly damage: Damage;
+  readonly transport: Transport;
+  readonly ring: RingView;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly scanner: Scanner;
+  readonly trees: SlotHashes;
+  readonly locator: Locator;
+  readonly counts: OperationCounts;
+  /** Under the ring key, so that no client can make two states look alike. */
+  readonly mac: (bytes: Buffer) => Buffer;
+  /** The highest stamp that this node knows. */
+  readonly newestStamp: () => Stamp;
+  /** Takes over the layouts of a member that uses a newer one. */
+  readonly catchUp: (member: number) => Later<void>;
+  /** The current settings. */
+  readonly settings: () => OperationSettings;
+  /** Paces background work. */
+  readonly background: AdmissionController;
+  readonly expiries: Expiries;
+  readonly longWaits: LongWaits;
+  /** Limits the operations of this node's clients. */
+  readonly throttle: Throttle;
+  /** Everything that this node has begun, for clients and for peers. */
+  readonly underWay: UnderWay;
+  /** What it has begun to decide, until W nodes hold it (`retirement.ts`). */
+  readonly decisions: UnderWay;
+  readonly undelivered: Undelivered;
+  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+  /** Which other members coordinate. */
+  readonly terms: TermsView;
+  /** Whether this node does. */
+  readonly succession: LeadershipView;
+  /** Keeps the order of what is sent to other coordinators. */
+  readonly holdBack: HoldBack;
+  /** Waits as long as a healthy node takes to answer. */
+  readonly hedge: DelayLine;
+  /** Waits for `request-timeout-ms`. */
+  readonly deadline: DelayLine;
+}
 
 export interface RingCoordinatorOptions {
   /**
@@ -77,14 +144,14 @@ interface Write<T> {
 }
 
 export class RingCoordinator implements Coordinator {
-  readonly #parts: Parts;
+  readonly #parts: RingCoordinatorDeps;
   readonly #here: WriteCoordinator;
   readonly #options: RingCoordinatorOptions;
   readonly #reads: DigestReads;
   readonly #forwards: BundledForwards;
 
   constructor(
-    parts: Parts,
+    parts: RingCoordinatorDeps,
     here: WriteCoordinator,
     reads: DigestReads,
     options: RingCoordinatorOptions,

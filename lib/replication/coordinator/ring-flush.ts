@@ -8,8 +8,11 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { askAll } from './common/ask-all.ts';
-import type { AskingParts, Parts } from './common/parts.ts';
+import type { OperationCounts } from './common/operation-counts.ts';
+import type { AskingParts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { tooFew } from './common/unanswered.ts';
 
@@ -18,7 +21,12 @@ export interface FlushRequest {
   readonly dbs: readonly number[];
 }
 
-type FlushParts = AskingParts & Pick<Parts, 'counts' | 'newestStamp' | 'replica' | 'store'>;
+interface FlushParts extends AskingParts {
+  readonly counts: OperationCounts;
+  readonly newestStamp: () => Stamp;
+  readonly replica: Replica;
+  readonly store: Store;
+}
 
 /**
  * A member decides on what was there until the flush reaches it. What it writes in so many

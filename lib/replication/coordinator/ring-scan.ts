@@ -17,20 +17,25 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { own } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { slotAt } from '../../storage/engine/keys.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import { tallyExpiring, tallyLive } from '../../storage/records/tallies.ts';
+import type { Scanner } from '../../storage/replica/scanner.ts';
 import { positionEnd, type RingEntry, type RingPage } from '../../storage/replica/scanner.ts';
 import { askAll, inTime } from './common/ask-all.ts';
 import type { DatabaseCounts, Page } from './common/coordinator.ts';
 import { overlappingR } from './common/get-core.ts';
-import type { AskingParts, Parts } from './common/parts.ts';
+import type { AskingParts, OperationSettings } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { tooFew } from './common/unanswered.ts';
 
-export type ScanParts = AskingParts & Pick<Parts, 'scanner'>;
+export interface ScanParts extends AskingParts {
+  readonly scanner: Scanner;
+}
 
 export interface ScanRequest {
   readonly db: number;
@@ -78,7 +83,7 @@ export async function scanRing(
 
 /** This node's part of a page. */
 export function ownPage(
-  { scanner }: Pick<Parts, 'scanner'>,
+  { scanner }: { readonly scanner: Scanner },
   request: ScanRequest,
 ): Promise<RingPage> {
   const { db, from, count, slots } = request;
@@ -92,7 +97,7 @@ function isNewer(a: RingEntry, b: RingEntry): boolean {
 
 /** The refusal, if too few owners of some partition have answered. */
 function gapIn(
-  { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
+  { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
   { db, from, slots }: Omit<ScanRequest, 'count'>,
   { to, answered }: { to: number; answered: readonly number[] },
 ): Error | undefined {
@@ -110,7 +115,7 @@ function gapIn(
 }
 
 export async function countRing(
-  parts: AskingParts & Pick<Parts, 'store'>,
+  parts: AskingParts & { readonly store: Store },
   db: number,
 ): Promise<DatabaseCounts> {
   const { ring } = parts;
@@ -148,7 +153,7 @@ function loadsOf(layout: Layout): ReadonlyMap<string, number> {
   return loads;
 }
 
-export function ownCounts({ store }: Pick<Parts, 'store'>, db: number): DatabaseCounts {
+export function ownCounts({ store }: { readonly store: Store }, db: number): DatabaseCounts {
   return { keys: store.tally(tallyLive(db)), expires: store.tally(tallyExpiring(db)) };
 }
 

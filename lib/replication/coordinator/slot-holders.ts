@@ -8,11 +8,15 @@
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
 import { askAll } from './common/ask-all.ts';
-import type { AskingParts, Parts } from './common/parts.ts';
+import type { AskingParts, SlotHashes } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 
-type HashParts = Pick<Parts, 'hints' | 'trees'>;
+interface HashParts {
+  readonly hints: HintStore;
+  readonly trees: SlotHashes;
+}
 
 /** The member keeps a hint that was counted as a copy, and that no owner may have yet. */
 const bearsLoad = 1;

@@ -12,16 +12,19 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
-import type { Timer } from '../../base/runtime/ports.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
 import { sideBySide } from '../../base/runtime/side-by-side.ts';
 import { mayPass } from '../../cluster/transport/transport.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Slots } from '../../storage/replica/record-pages.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import { type PullParts, pull } from './pull.ts';
 
-type FillingParts = PullParts & Pick<Parts, 'store' | 'system'>;
+interface FillingParts extends PullParts {
+  readonly store: Store;
+  readonly system: System;
+}
 
 export interface FillingOptions {
   /** Partitions of the newest layout that this node has yet to fill, ascending. */

@@ -12,16 +12,25 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
-import type { Hint } from '../../storage/replica/hint-store.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { isCorruptThere } from '../coordinator/common/damage.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import type { AskingParts } from '../coordinator/common/parts.ts';
 import { allOwnersOf, pushSynced } from './synced-push.ts';
 
-type HandoffParts = AskingParts &
-  Pick<Parts, 'background' | 'counts' | 'hints' | 'replica' | 'store'>;
+interface HandoffParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly counts: OperationCounts;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+  readonly store: Store;
+}
 
 const periodMs = 1000;
 /** How many hints for one target may be under way. */

@@ -4,19 +4,30 @@
  * owner drops its records when all new ones hold them (`offload.ts`).
  */
 import { isLater, type Later, nothing } from '../../base/later.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { overlappingR } from '../coordinator/common/get-core.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import type { AskingParts, SlotHashes } from '../coordinator/common/parts.ts';
 import { Filling } from './filling.ts';
 import { Handoff } from './handoff.ts';
 import { Offload, type OffloadOptions } from './offload.ts';
 import { isOldDisk, Refill } from './refill.ts';
 import { Transfers } from './transfers.ts';
 
-type MovementParts = AskingParts &
-  Pick<Parts, 'background' | 'counts' | 'hints' | 'replica' | 'store' | 'trees'>;
+interface MovementParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly counts: OperationCounts;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+  readonly store: Store;
+  readonly trees: SlotHashes;
+}
 
 export interface MovementOptions extends Pick<OffloadOptions, 'heldByAll'> {
   /** The lowest W in use: how many owners hold each acknowledged write. */

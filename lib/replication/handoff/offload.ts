@@ -10,16 +10,23 @@
  * not repaired.
  */
 import { StoreError } from '../../base/errors.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import { sideBySide } from '../../base/runtime/side-by-side.ts';
 import { mayPass } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
 import { type PagedRecord, RecordPages, type Slots } from '../../storage/replica/record-pages.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { AskingParts } from '../coordinator/common/parts.ts';
 import { allOwnersOf, pushSynced } from './synced-push.ts';
 
-type OffloadParts = AskingParts & Pick<Parts, 'background' | 'replica' | 'store'>;
+interface OffloadParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly replica: Replica;
+  readonly store: Store;
+}
 
 export interface OffloadOptions {
   /** Whether one layout is active again. */

@@ -3,10 +3,15 @@
  * falls silent on the way is asked again for the page: what it has sent may have taken hours.
  */
 import { own } from '../../base/bytes.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import { pause } from '../../base/runtime/ports.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Slots } from '../../storage/replica/record-pages.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { SlotHashes } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodePage,
@@ -16,10 +21,14 @@ import {
   type TransferredRecord,
 } from './transfer-messages.ts';
 
-export type PullParts = Pick<
-  Parts,
-  'background' | 'replica' | 'ring' | 'system' | 'transport' | 'trees'
->;
+export interface PullParts {
+  readonly background: AdmissionController;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly system: System;
+  readonly transport: Transport;
+  readonly trees: SlotHashes;
+}
 
 /** The time for one page, which may hold a record with the longest value. */
 const timeoutMs = 30_000;
@@ -94,7 +103,7 @@ async function pageBehind(
   }
 }
 
-function hashesOf({ trees }: Pick<Parts, 'trees'>, from: number, to: number) {
+function hashesOf({ trees }: { readonly trees: SlotHashes }, from: number, to: number) {
   if (!trees.complete) return [];
   return Array.from({ length: to - from }, (_, at) => trees.slot(from + at));
 }

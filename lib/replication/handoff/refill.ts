@@ -18,16 +18,25 @@
 import { readU48, writeU48 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import { pause } from '../../base/runtime/ports.ts';
 import { damaged, readRow, removeRow } from '../../cluster/membership/kept-rows.ts';
 import { familyRange, metaKey } from '../../storage/engine/keys.ts';
 import { sealMeta } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { placeOfStorageKey } from '../../storage/records/place.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { readPage } from '../../storage/replica/rows/row-pages.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 
-type RefillParts = Pick<Parts, 'background' | 'hints' | 'replica' | 'store' | 'system'>;
+interface RefillParts {
+  readonly background: AdmissionController;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+  readonly store: Store;
+  readonly system: System;
+}
 
 export interface RefillOptions {
   /** Whether enough other owners can be reached to fill every partition of this node. */

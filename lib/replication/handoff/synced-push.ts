@@ -3,13 +3,17 @@
  * another node delete its copy (rule: synced before deleted).
  */
 import { after, Deferred } from '../../base/later.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { accessOfLate, isCorruptThere } from '../coordinator/common/damage.ts';
 import { timeoutFor } from '../coordinator/common/deadlines.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { OperationSettings } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodeReplicate,
@@ -25,7 +29,13 @@ const diskMs = 5000;
  * with the first PeerError or StoreError. `record` is borrowed for the turn.
  */
 export function pushSynced(
-  parts: Pick<Parts, 'replica' | 'ring' | 'settings' | 'store' | 'transport'>,
+  parts: {
+    readonly replica: Replica;
+    readonly ring: RingView;
+    readonly settings: () => OperationSettings;
+    readonly store: Store;
+    readonly transport: Transport;
+  },
   place: Place,
   record: Record,
   owners: readonly number[],
@@ -61,6 +71,9 @@ async function areCorrupt(pushes: readonly PromiseLike<unknown>[]): Promise<bool
 }
 
 /** All owners of the slot in the active layouts. */
-export function allOwnersOf({ ring }: Pick<Parts, 'ring'>, slot: number): readonly number[] {
+export function allOwnersOf(
+  { ring }: { readonly ring: RingView },
+  slot: number,
+): readonly number[] {
   return [...new Set(ring.ownerSets(slot).flat())];
 }

@@ -9,15 +9,19 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
-import type { PeerId } from '../../cluster/transport/transport.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import {
   type PagedRecord,
   type RecordPage,
   RecordPages,
   type Slots,
 } from '../../storage/replica/record-pages.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { SlotHashes } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
 import { mayBeOldDisk } from './refill.ts';
 import {
@@ -27,10 +31,14 @@ import {
   type TransferRequest,
 } from './transfer-messages.ts';
 
-type TransferParts = Pick<
-  Parts,
-  'background' | 'replica' | 'ring' | 'store' | 'transport' | 'trees'
->;
+interface TransferParts {
+  readonly background: AdmissionController;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly store: Store;
+  readonly transport: Transport;
+  readonly trees: SlotHashes;
+}
 
 export interface TransfersOptions {
   /** Whether the records may be those of an old disk (refill.ts). */

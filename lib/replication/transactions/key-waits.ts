@@ -5,8 +5,9 @@
  */
 import { nothing } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
+import type { Locator } from '../../storage/records/place.ts';
 import { lastingPlace, type Place } from '../../storage/records/place.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { AskingParts, LeadershipView, TermsView } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { PacedTries } from './paced-tries.ts';
 import { unitKinds } from './peer-kinds.ts';
@@ -66,7 +67,11 @@ interface Waiter {
   readonly called: Called;
 }
 
-type WaitParts = AskingParts & Pick<Parts, 'locator' | 'succession' | 'terms'>;
+interface WaitParts extends AskingParts {
+  readonly locator: Locator;
+  readonly succession: LeadershipView;
+  readonly terms: TermsView;
+}
 
 export class KeyWaits {
   readonly #parts: WaitParts;

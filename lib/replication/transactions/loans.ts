@@ -10,11 +10,16 @@
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, nothing } from '../../base/later.ts';
-import type { Timer } from '../../base/runtime/ports.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
-import type { AskingParts, OperationSettings, Parts } from '../coordinator/common/parts.ts';
+import type {
+  AskingParts,
+  LeadershipView,
+  OperationSettings,
+} from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { unitKinds } from './peer-kinds.ts';
 import { decodeWaited, encodeLend, encodeLoan } from './unit-messages.ts';
@@ -109,7 +114,9 @@ class OwnLoan implements Loan {
   }
 }
 
-type BorrowerParts = AskingParts & Pick<Parts, 'succession'>;
+interface BorrowerParts extends AskingParts {
+  readonly succession: LeadershipView;
+}
 
 export class Borrower {
   readonly #parts: BorrowerParts;
@@ -245,7 +252,10 @@ export class Borrower {
   }
 }
 
-type LenderParts = Pick<Parts, 'system' | 'underWay'> & TimeLimit;
+interface LenderParts extends TimeLimit {
+  readonly system: System;
+  readonly underWay: UnderWay;
+}
 
 interface Lent {
   readonly isBack: Deferred<void>;

@@ -18,9 +18,12 @@ import { hasCode, RedisError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { unconditionally } from '../../model/strings/update.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import type { AskingParts, LeadershipView } from '../coordinator/common/parts.ts';
 import type { Taken } from './key-elements.ts';
 import { commitWith, decodeLabel, encodeLabel, type NumberedTaken } from './parcel-messages.ts';
 import { ParcelNews } from './parcel-news.ts';
@@ -35,8 +38,13 @@ const apartMs = 1000;
 /** Most are delivered long before. */
 const overdueMs = 200;
 
-type ParcelParts = AskingParts &
-  Pick<Parts, 'counts' | 'newestStamp' | 'replica' | 'store' | 'succession'>;
+interface ParcelParts extends AskingParts {
+  readonly counts: OperationCounts;
+  readonly newestStamp: () => Stamp;
+  readonly replica: Replica;
+  readonly store: Store;
+  readonly succession: LeadershipView;
+}
 
 interface Contents {
   readonly taken: readonly Taken[];

@@ -5,13 +5,17 @@
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import { after, allOf, type Later } from '../../base/later.ts';
 import { flatOf } from '../../base/lists.ts';
+import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
 import { merge, type Record } from '../../model/causal/record.ts';
 import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
 import { holdsCollection, showsSame, withoutFlushed } from '../../model/causal/visible.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { OpenDraft } from '../../storage/replica/draft.ts';
 import { doesWithoutIn, type LookUp } from '../../storage/replica/look-up.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { Damage } from '../coordinator/common/damage.ts';
+import type { Expiries } from '../coordinator/common/expiries.ts';
+import type { LeadershipView, TermsView } from '../coordinator/common/parts.ts';
 import { readToDecide } from '../coordinator/reads/deciding-reads.ts';
 import type { DigestReads } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
@@ -40,8 +44,14 @@ export interface Terms {
   readonly life: Life;
 }
 
-type QuorumParts = ReadParts &
-  Pick<Parts, 'damage' | 'expiries' | 'lastMessages' | 'store' | 'succession' | 'terms'>;
+interface QuorumParts extends ReadParts {
+  readonly damage: Damage;
+  readonly expiries: Expiries;
+  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+  readonly store: Store;
+  readonly succession: LeadershipView;
+  readonly terms: TermsView;
+}
 
 export class QuorumDrafts {
   readonly #parts: QuorumParts;

@@ -1,11 +1,12 @@
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import { newestOfRing } from '../coordinator/ring-flush.ts';
 import type { Owners } from './emptied-keys.ts';
@@ -18,7 +19,11 @@ import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
 import type { UnitView } from './unit-view.ts';
 import type { VoidRuns } from './void-runs.ts';
 
-export type UnitParts = CommitParts & Pick<Parts, 'locator' | 'longWaits' | 'underWay'>;
+export interface UnitParts extends CommitParts {
+  readonly locator: Locator;
+  readonly longWaits: LongWaits;
+  readonly underWay: UnderWay;
+}
 
 /** What the units of one node share. */
 export interface UnitSurroundings {

@@ -6,12 +6,16 @@
  * undone by half, and the sum of two accounts would change: it needs the owners themselves.
  */
 
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { OperationSettings } from '../coordinator/common/parts.ts';
 import type { UnitNeeds } from './unit.ts';
 
-type StandInParts = Pick<Parts, 'ring' | 'settings'>;
+interface StandInParts {
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+}
 
 /** Whether hints for these changes count toward W. Those of elements do not: no read finds them. */
 export function mayBeHinted(

@@ -11,13 +11,14 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
 import { sealFact } from '../../storage/engine/meta.ts';
 import { bodyEnd, bodyStart, isSound } from '../../storage/engine/row.ts';
 import type { Put } from '../../storage/engine/storage.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import { pagesOf } from '../../storage/replica/rows/row-pages.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.ts';
 
 export interface StoredParcel extends NumberedTaken {
@@ -32,13 +33,13 @@ const pageRows = 1000;
 const unheeded = { settle: nothing, fail: nothing };
 
 export class StoredParcels {
-  readonly #parts: Pick<Parts, 'store' | 'system'>;
+  readonly #parts: { readonly store: Store; readonly system: System };
   /** The key of the row of each parcel, by its number. */
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
   #keyCount = 0;
 
-  constructor(parts: Pick<Parts, 'store' | 'system'>) {
+  constructor(parts: { readonly store: Store; readonly system: System }) {
     this.#parts = parts;
   }
 

@@ -7,12 +7,13 @@ import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/late
 import { foundOf } from '../../base/lists.ts';
 import { longMin } from '../../base/long-turns.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
+import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { Waiter } from '../../storage/engine/write-batch.ts';
 import { keyIdOf, type Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import { RingWaits } from '../coordinator/common/ring-waits.ts';
 import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
@@ -37,7 +38,10 @@ export interface Life {
   parcel?: Parcel | undefined;
 }
 
-export type CommitParts = WriteParts & Pick<Parts, 'newestStamp' | 'store'>;
+export interface CommitParts extends WriteParts {
+  readonly newestStamp: () => Stamp;
+  readonly store: Store;
+}
 
 interface CommitTerms {
   readonly loan: number;

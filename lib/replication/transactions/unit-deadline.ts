@@ -1,9 +1,9 @@
 /** The time that a unit of work over a ring has. */
 import { RedisError } from '../../base/errors.ts';
 import { type Later, outcomeOf } from '../../base/later.ts';
-import type { Timer } from '../../base/runtime/ports.ts';
-import type { Waiting } from '../coordinator/common/delay-line.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
+import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { DelayLine, Waiting } from '../coordinator/common/delay-line.ts';
+import type { OperationSettings } from '../coordinator/common/parts.ts';
 
 /** How long a record may take to be had or stored, where a unit turns out to need many. */
 const recordMs = 1;
@@ -28,11 +28,22 @@ export interface Timed {
 }
 
 export class UnitDeadline implements Timer, Waiting {
-  readonly #parts: Pick<Parts, 'deadline' | 'settings' | 'system'>;
+  readonly #parts: {
+    readonly deadline: DelayLine;
+    readonly settings: () => OperationSettings;
+    readonly system: System;
+  };
   readonly #unit: Timed;
   #timer: Timer;
 
-  constructor(parts: Pick<Parts, 'deadline' | 'settings' | 'system'>, unit: Timed) {
+  constructor(
+    parts: {
+      readonly deadline: DelayLine;
+      readonly settings: () => OperationSettings;
+      readonly system: System;
+    },
+    unit: Timed,
+  ) {
     this.#parts = parts;
     this.#unit = unit;
     this.#timer = parts.deadline.add(this, unit.sinceMs);

@@ -17,8 +17,8 @@ import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { Waiter } from '../../storage/engine/write-batch.ts';
 import { atDeadline, timeoutFor } from '../coordinator/common/deadlines.ts';
+import type { DelayLine } from '../coordinator/common/delay-line.ts';
 import { isStale } from '../coordinator/common/heads.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import { uncertain } from '../coordinator/common/unanswered.ts';
 import {
   behindDecision,
@@ -28,7 +28,9 @@ import {
 import { commitWith, type NumberedTaken } from './parcel-messages.ts';
 import { encodeCommit, type UnitRecord } from './unit-messages.ts';
 
-type DeliveryParts = ReplicationParts & Pick<Parts, 'deadline'>;
+interface DeliveryParts extends ReplicationParts {
+  readonly deadline: DelayLine;
+}
 
 export interface DeliveryPlan {
   readonly loan: number;

@@ -3,14 +3,17 @@
  * costs what an INCR costs, else at a node that owns them all and borrows them (`loans.ts`).
  */
 
-import type { Place } from '../../storage/records/place.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Locator, Place } from '../../storage/records/place.ts';
 import type { KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import type { Parts } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { sharedBeginning } from './shared-beginning.ts';
 import type { Key } from './unit.ts';
 
-type RouteParts = Pick<Parts, 'locator' | 'ring'>;
+interface RouteParts {
+  readonly locator: Locator;
+  readonly ring: RingView;
+}
 
 /** See `Units.nodeFor`. */
 export function nodeForUnit(

@@ -3,12 +3,14 @@ import { copied, emptyBytes, own } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
 import { longBytesMin } from '../../base/long-turns.ts';
+import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Place } from '../../storage/records/place.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import type { Pending } from '../../storage/replica/rows/overlay.ts';
 import { refuseStale } from '../coordinator/common/heads.ts';
-import type { AskingParts, Parts } from '../coordinator/common/parts.ts';
+import type { AskingParts, LeadershipView } from '../coordinator/common/parts.ts';
 import type { ReplicateRequest } from '../coordinator/common/replicate-messages.ts';
 import type { Service } from '../coordinator/peer-service.ts';
 import type { KeyWaits } from './key-waits.ts';
@@ -20,7 +22,11 @@ import { decodeCommit, decodeLend, decodeLoan, encodeWaited } from './unit-messa
 import { decodeCall, decodeJoin, decodeLeave, encodeCall } from './wait-messages.ts';
 import type { WaitingRoom } from './waiting-room.ts';
 
-type ServiceParts = AskingParts & Pick<Parts, 'replica' | 'succession' | 'underWay'>;
+interface ServiceParts extends AskingParts {
+  readonly replica: Replica;
+  readonly succession: LeadershipView;
+  readonly underWay: UnderWay;
+}
 
 /** How often the call of a waiting client is repeated if it is lost, as with a broken link. */
 const callsAgain = 3;

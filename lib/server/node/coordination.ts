@@ -181,7 +181,7 @@ export class Coordination {
     return this.#parts.holdBack;
   }
 
-  /** See `Ports.wayChanges`. */
+  /** See `ClusterPort.wayChanges`. */
   get wayChanges(): number {
     const { ring, succession, terms } = this.#parts;
     return ring.changes + succession.changes + terms.changes;

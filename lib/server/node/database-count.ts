@@ -10,7 +10,7 @@
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { Log, System } from '../../base/runtime/ports.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { functionsDb } from '../../commands/script-cache/function-cache.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -140,4 +140,24 @@ export class DatabaseCount {
     const configured = Number(config.configured('databases'));
     system.log.warning(message, { configured, databases: config.number('databases') });
   }
+}
+
+/** With `cluster-enabled yes` there is only database 0, whatever the disk holds.
+ * Says how many keys no client can reach, if there are any, once they are counted. */
+export function warnOfHiddenKeys(config: Config, databases: number, store: Store, log: Log): void {
+  if (!config.flag('cluster-enabled')) return;
+  const warn = (): void => {
+    const keys: { [database: string]: number } = {};
+    for (let db = 1; db < databases; db += 1) {
+      const count = store.tally(tallyLive(db));
+      if (count > 0) keys[`db${db}`] = count;
+    }
+    if (Object.keys(keys).length === 0) return;
+    log.warning(
+      'with cluster-enabled yes clients reach only database 0: to move these keys there, ' +
+        'start with cluster-enabled no',
+      { keys },
+    );
+  };
+  store.verified.listen(warn, () => {});
 }

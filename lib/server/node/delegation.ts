@@ -1,20 +1,32 @@
 /** Commands that run at the node that owns their keys: sent there in a batch, and run here. */
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { whileAwaited } from '../../replication/coordinator/common/deadlines.ts';
-import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import type {
+  LeadershipView,
+  OperationSettings,
+} from '../../replication/coordinator/common/parts.ts';
 import { peerKinds } from '../../replication/coordinator/common/peer-kinds.ts';
 import { refuseElsewhere } from '../../replication/coordinator/common/routes.ts';
 import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
 import type { RingParts } from './ring-parts.ts';
 
-type Needed = Pick<
-  Parts,
-  'catchUp' | 'counts' | 'ring' | 'settings' | 'succession' | 'system' | 'transport' | 'underWay'
-> &
-  Pick<RingParts, 'sentUnits'>;
+interface Needed extends Pick<RingParts, 'sentUnits'> {
+  readonly catchUp: (member: number) => Later<void>;
+  readonly counts: OperationCounts;
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  readonly succession: LeadershipView;
+  readonly system: System;
+  readonly transport: Transport;
+  readonly underWay: UnderWay;
+}
 
 /** Commands of one batch wait for each other where they touch one key. */
 const roundsOfBatch = 4;

@@ -21,10 +21,11 @@ import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
 import { Schedule } from '../../replication/antientropy/schedule.ts';
 import { Scrub } from '../../replication/antientropy/scrub.ts';
 import type { SyncPorts, SyncRing } from '../../replication/antientropy/sync-ports.ts';
-import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import type { Damage } from '../../replication/coordinator/common/damage.ts';
 import type { ReadParts } from '../../replication/coordinator/reads/quorum-read.ts';
 import { mend, trade } from '../../replication/coordinator/writes/record-trade.ts';
 import { mayBeOldDisk } from '../../replication/handoff/refill.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { DeadElements } from '../../storage/replica/dead-elements.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 
@@ -52,7 +53,10 @@ export class Healing {
   readonly #trees: HashTrees;
   readonly #ring: RingView;
 
-  constructor(parts: ReadParts & Pick<Parts, 'damage' | 'store'>, options: HealingOptions) {
+  constructor(
+    parts: ReadParts & { readonly damage: Damage; readonly store: Store },
+    options: HealingOptions,
+  ) {
     const { trees, dead, refuse, mayBeOld } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;

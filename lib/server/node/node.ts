@@ -12,6 +12,7 @@ import { includes, readCommon } from '../../cluster/leadership/capabilities.ts';
 import type { Addresses } from '../../cluster/membership/addresses.ts';
 import { type Belonging, Founding } from '../../cluster/membership/founding.ts';
 import type { Keeper } from '../../cluster/membership/keeper.ts';
+import { damaged, readKept, readRow } from '../../cluster/membership/kept-rows.ts';
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
@@ -30,8 +31,15 @@ import { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import { restoreTrees, type Shelf, saveTrees } from '../../replication/antientropy/saved-trees.ts';
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
+import type { Appendfsync } from '../../storage/engine/group-commit.ts';
+import { metaKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import { Store } from '../../storage/engine/store.ts';
+import {
+  FlushStamps,
+  flushMetaName,
+  reclaimedMetaName,
+} from '../../storage/records/flush-stamps.ts';
 import { census } from '../../storage/replica/census.ts';
 import { FoundKeys } from '../../storage/replica/collections/found-keys.ts';
 import { HintStore } from '../../storage/replica/hint-store.ts';
@@ -44,15 +52,12 @@ import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
 import { dispatcherOf } from './command-ports.ts';
 import { Coordination } from './coordination.ts';
-import { openDatabases } from './database-count.ts';
-import { warnOfHiddenKeys } from './hidden-keys.ts';
+import { openDatabases, warnOfHiddenKeys } from './database-count.ts';
 import { keptLibraryNames } from './library-names.ts';
 import { Losses } from './losses.ts';
 import { metricsCollector } from './metrics-collector.ts';
 import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
-import { appendfsyncOf, recordCacheBytes } from './storage-settings.ts';
-import { flushedStamps, reclaimedStamps } from './stored-flushes.ts';
 
 /** All components of a node. */
 interface Anatomy {
@@ -270,4 +275,36 @@ async function belong(
     await store.close();
     throw error;
   }
+}
+
+/** The flush stamps that a node finds when it starts (storage/records/flush-stamps.ts).
+ * Throws if both copies are damaged: flushed keys would show again. */
+async function flushedStamps(
+  store: Store,
+  databases: number,
+  system: System,
+): Promise<FlushStamps> {
+  const found = await readKept(store, flushMetaName, FlushStamps.decode, system);
+  return found ?? FlushStamps.none(databases);
+}
+
+/** If the row is damaged, the space is reclaimed once more. */
+async function reclaimedStamps(store: Store, databases: number): Promise<FlushStamps> {
+  const found = await readRow(store, metaKey(reclaimedMetaName), FlushStamps.decode);
+  return found === undefined || found === damaged ? FlushStamps.none(databases) : found;
+}
+
+/** LevelDB's write buffers and mapped tables, and Node's young generation under load. */
+const besideTheCacheBytes = 84 * 1024 * 1024;
+
+/** The directives about this node's own disk and memory.
+ * `cache-bytes` speaks of the process, so what comes with the records counts too, up to half. */
+function recordCacheBytes(config: Config): number {
+  const cacheBytes = config.number('cache-bytes');
+  return Math.max(cacheBytes / 2, cacheBytes - besideTheCacheBytes);
+}
+
+function appendfsyncOf(config: Config): Appendfsync {
+  const text = config.text('appendfsync');
+  return text === 'always' || text === 'no' ? text : 'everysec';
 }

@@ -9,7 +9,6 @@ import type { PeerId } from '../../cluster/transport/transport.ts';
 import { isAwaited } from '../../commands/stream/stream-elements.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import { Gates } from '../../replication/coordinator/common/gates.ts';
-import type { Parts } from '../../replication/coordinator/common/parts.ts';
 import { type Gated, GatedCoordinator } from '../../replication/coordinator/gated-coordinator.ts';
 import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
 import type { OwnSlots } from '../../replication/coordinator/own-slots.ts';
@@ -17,6 +16,7 @@ import { PeerService, type Service } from '../../replication/coordinator/peer-se
 import { CatchUp } from '../../replication/coordinator/reads/catch-up.ts';
 import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
+import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
 import { WriteCoordinator } from '../../replication/coordinator/writes/write-coordinator.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
@@ -57,7 +57,7 @@ export class Operations {
   readonly #unitService: UnitService;
   #isAlone: boolean;
 
-  constructor(parts: Parts, { topology, ownSlots, refuse }: OperationsPorts) {
+  constructor(parts: RingCoordinatorDeps, { topology, ownSlots, refuse }: OperationsPorts) {
     this.#topology = topology;
     this.#isAlone = topology.isAlone;
     const records = new DigestReads(parts);
@@ -140,7 +140,7 @@ export class Operations {
     return this.#isAlone ? this.#ways.alone : this.#ways.amongPeers;
   }
 
-  #alone({ replica, scanner, counts, ...parts }: Parts): Gated {
+  #alone({ replica, scanner, counts, ...parts }: RingCoordinatorDeps): Gated {
     const local = new LocalCoordinator(replica, scanner, counts, {
       nodeName: () => parts.ring.nameOf(parts.ring.self),
       layout: () => parts.ring.version,
@@ -161,7 +161,7 @@ export class Operations {
 }
 
 function amongPeers(
-  parts: Parts,
+  parts: RingCoordinatorDeps,
   { writes, lent }: { readonly writes: WriteCoordinator; readonly lent: Gates },
   reads: DigestReads,
   ownSlots: OwnSlots | undefined,

@@ -34,9 +34,9 @@ import { Damage } from '../../replication/coordinator/common/damage.ts';
 import { DelayLine } from '../../replication/coordinator/common/delay-line.ts';
 import { Expiries } from '../../replication/coordinator/common/expiries.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import type { Parts } from '../../replication/coordinator/common/parts.ts';
 import { Throttle } from '../../replication/coordinator/common/throttle.ts';
 import { Undelivered } from '../../replication/coordinator/common/undelivered.ts';
+import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { openedBatch } from '../../replication/handoff/refill.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { Locator } from '../../storage/records/place.ts';
@@ -49,7 +49,7 @@ import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
 import { followSettings, leastW } from './ring-settings.ts';
 
-export interface RingParts extends Parts {
+export interface RingParts extends RingCoordinatorDeps {
   readonly membership: Membership;
   readonly succession: Succession;
   readonly terms: Terms;

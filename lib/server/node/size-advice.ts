@@ -1,5 +1,6 @@
-/** What operators should know of the size of their ring, for the log. */
-import type { Parts } from '../../replication/coordinator/common/parts.ts';
+import type { System } from '../../base/runtime/ports.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { OperationSettings } from '../../replication/coordinator/common/parts.ts';
 
 interface Copies {
   readonly n: number;
@@ -25,7 +26,11 @@ export function adviseOnSize({
   ring,
   settings,
   system,
-}: Pick<Parts, 'ring' | 'settings' | 'system'>): void {
+}: {
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  readonly system: System;
+}): void {
   let said: string | undefined;
   const look = (): void => {
     const { r, w } = settings().quorum(0);

@@ -32,15 +32,13 @@ import { DelayLine } from '../../../lib/replication/coordinator/common/delay-lin
 import { Expiries } from '../../../lib/replication/coordinator/common/expiries.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
-import type {
-  OperationSettings,
-  Parts,
-} from '../../../lib/replication/coordinator/common/parts.ts';
+import type { OperationSettings } from '../../../lib/replication/coordinator/common/parts.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { Undelivered } from '../../../lib/replication/coordinator/common/undelivered.ts';
 import { PeerService } from '../../../lib/replication/coordinator/peer-service.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
+import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import { WriteCoordinator } from '../../../lib/replication/coordinator/writes/write-coordinator.ts';
 import { Filling } from '../../../lib/replication/handoff/filling.ts';
 import { Handoff } from '../../../lib/replication/handoff/handoff.ts';
@@ -182,7 +180,7 @@ export class SmallNode {
   readonly name: string;
   readonly rig: ReplicaRig;
   readonly topology: Topology;
-  readonly parts: Parts;
+  readonly parts: RingCoordinatorDeps;
   readonly filling: Filling;
   readonly offload: Offload;
   readonly handoff: Handoff;

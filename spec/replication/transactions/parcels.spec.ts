@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
-import type { Parts } from '../../../lib/replication/coordinator/common/parts.ts';
+import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import type { Taken } from '../../../lib/replication/transactions/key-elements.ts';
 import { Parcels } from '../../../lib/replication/transactions/parcels.ts';
 import { Locator } from '../../../lib/storage/records/place.ts';
@@ -36,7 +36,7 @@ function owner({ wentOnAtMs = 0 } = {}) {
     returns += 1;
     return 1 as never;
   };
-  const parcels = new Parcels(parts as unknown as Parts, () => ({ run }));
+  const parcels = new Parcels(parts as unknown as RingCoordinatorDeps, () => ({ run }));
   const returnsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
     return returns;

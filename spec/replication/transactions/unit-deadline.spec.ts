@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
-import type { Parts } from '../../../lib/replication/coordinator/common/parts.ts';
+import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import { UnitDeadline } from '../../../lib/replication/transactions/unit-deadline.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
@@ -24,7 +24,11 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
   const timeOut = (): void => {
     endedAtMs = time.monotonicMs() - sinceMs;
   };
-  const deadline = new UnitDeadline(parts as unknown as Parts, { sinceMs, isLoading, timeOut });
+  const deadline = new UnitDeadline(parts as unknown as RingCoordinatorDeps, {
+    sinceMs,
+    isLoading,
+    timeOut,
+  });
   await time.advance(900);
   if (recordCount !== 'never') deadline.renew(recordCount);
   for (let ms = 0; endedAtMs === 0 && ms < 20_000; ms += 50) await time.advance(50);

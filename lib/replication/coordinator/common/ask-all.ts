@@ -1,7 +1,8 @@
 /** One question to all members that are there, this node among them. */
 import { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later } from '../../../base/later.ts';
-import type { AskingParts, Parts } from './parts.ts';
+import type { System } from '../../../base/runtime/ports.ts';
+import type { AskingParts } from './parts.ts';
 
 interface Ways<T> {
   /** The answer of this node itself. */
@@ -41,7 +42,7 @@ export async function askAll<T>(
 
 /** This node's own disk has as much time as a peer has. */
 export function inTime<T>(
-  { system }: Pick<Parts, 'system'>,
+  { system }: { readonly system: System },
   timeoutMs: number,
   work: () => Later<T>,
 ): Deferred<T> {

@@ -6,11 +6,15 @@
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { copied } from '../../../base/bytes.ts';
+import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
-import type { Wait, Waiting } from './delay-line.ts';
-import type { AskingParts, Parts } from './parts.ts';
+import type { DelayLine, Wait, Waiting } from './delay-line.ts';
+import type { AskingParts } from './parts.ts';
 
-export type BundleParts = AskingParts & Pick<Parts, 'background' | 'hedge'>;
+export interface BundleParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly hedge: DelayLine;
+}
 
 /** The member that was asked, and when. */
 export interface Asked {

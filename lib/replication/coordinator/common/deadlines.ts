@@ -5,14 +5,18 @@
 import { RedisError } from '../../../base/errors.ts';
 import type { Later } from '../../../base/later.ts';
 import type { System, Timer } from '../../../base/runtime/ports.ts';
-import type { Parts } from './parts.ts';
+import type { DelayLine } from './delay-line.ts';
+import type { OperationSettings } from './parts.ts';
 
 /** The speed that every link and every disk should reach. */
 const bytesPerMs = 10_000;
 /** Shorter extra times are not worth a timer. */
 const negligibleMs = 10;
 
-export function timeoutFor({ settings }: Pick<Parts, 'settings'>, valueBytes: number): number {
+export function timeoutFor(
+  { settings }: { readonly settings: () => OperationSettings },
+  valueBytes: number,
+): number {
   return settings().timeoutMs + Math.floor(valueBytes / bytesPerMs);
 }
 
@@ -21,7 +25,11 @@ export function timeoutFor({ settings }: Pick<Parts, 'settings'>, valueBytes: nu
  * time began, by the monotonic clock.
  */
 export function atDeadline(
-  parts: Pick<Parts, 'deadline' | 'settings' | 'system'>,
+  parts: {
+    readonly deadline: DelayLine;
+    readonly settings: () => OperationSettings;
+    readonly system: System;
+  },
   valueBytes: number,
   run: () => void,
   sinceMs: number = parts.system.clock.monotonicMs(),

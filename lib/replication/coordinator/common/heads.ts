@@ -9,10 +9,11 @@
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { RedisError } from '../../../base/errors.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import { type Place, readPlace } from '../../../storage/records/place.ts';
-import type { Parts } from './parts.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 
 /** Without the storage key. */
 export const headBytesMax = 64;
@@ -43,21 +44,30 @@ export function decodeHead(reader: ByteReader): Head {
 }
 
 /** For copies of a write: the newest layout, so that no owner is left out. */
-export function writeHead(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Head {
+export function writeHead(
+  parts: { readonly replica: Replica; readonly ring: RingView },
+  place: Place,
+): Head {
   return headOf(parts, place, parts.ring.version);
 }
 
 /** For reads: the layout that is read from. */
-export function readHead(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Head {
+export function readHead(
+  parts: { readonly replica: Replica; readonly ring: RingView },
+  place: Place,
+): Head {
   return headOf(parts, place, parts.ring.reading.version);
 }
 
 /** For writes to be coordinated: the oldest active layout, which determines the coordinator. */
-export function routeHead(parts: Pick<Parts, 'replica' | 'ring'>, place: Place): Head {
+export function routeHead(
+  parts: { readonly replica: Replica; readonly ring: RingView },
+  place: Place,
+): Head {
   return headOf(parts, place, parts.ring.oldest);
 }
 
-function headOf({ replica }: Pick<Parts, 'replica'>, place: Place, layout: number): Head {
+function headOf({ replica }: { readonly replica: Replica }, place: Place, layout: number): Head {
   return { place, layout, flushStamp: replica.flushed.of(place.db) };
 }
 

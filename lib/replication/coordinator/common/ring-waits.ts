@@ -6,8 +6,10 @@
  */
 import type { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later } from '../../../base/later.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../../storage/records/place.ts';
-import type { Parts } from './parts.ts';
+import type { OperationCounts } from './operation-counts.ts';
+import type { OperationSettings } from './parts.ts';
 import { tooFew } from './unanswered.ts';
 
 /** How long it is worth waiting for an operation. */
@@ -19,9 +21,17 @@ export interface WaitLimit {
 }
 
 export class RingWaits {
-  readonly #parts: Pick<Parts, 'counts' | 'ring' | 'settings'>;
+  readonly #parts: {
+    readonly counts: OperationCounts;
+    readonly ring: RingView;
+    readonly settings: () => OperationSettings;
+  };
 
-  constructor(parts: Pick<Parts, 'counts' | 'ring' | 'settings'>) {
+  constructor(parts: {
+    readonly counts: OperationCounts;
+    readonly ring: RingView;
+    readonly settings: () => OperationSettings;
+  }) {
     this.#parts = parts;
   }
 

@@ -3,15 +3,18 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Succession } from '../../../cluster/leadership/succession.ts';
 import type { Request } from '../../../cluster/transport/transport.ts';
 import type { Place } from '../../../storage/records/place.ts';
-import type { Parts } from './parts.ts';
+import type { OperationSettings } from './parts.ts';
 
 /** Whether this node coordinates writes of the key. */
-export function isCoordinatedHere({ ring }: Pick<Parts, 'ring'>, { slot }: Place): boolean {
+export function isCoordinatedHere({ ring }: { readonly ring: RingView }, { slot }: Place): boolean {
   return ring.coordinatorOf(slot) === ring.self;
 }
 
 /** For a write that decides on what is there: only owners know that. */
-export function ownerRoutes({ ring }: Pick<Parts, 'ring'>, { slot }: Place): readonly number[] {
+export function ownerRoutes(
+  { ring }: { readonly ring: RingView },
+  { slot }: Place,
+): readonly number[] {
   const owners = ring.coordinatorsOf(slot).filter((member) => ring.takesWrites(member));
   const acting = owners.filter((owner) => ring.acts(owner));
   return acting.length === owners.length
@@ -21,7 +24,7 @@ export function ownerRoutes({ ring }: Pick<Parts, 'ring'>, { slot }: Place): rea
 
 /** For any other write: in a sloppy quorum, fallbacks coordinate it if no owner can. */
 export function allRoutes(
-  parts: Pick<Parts, 'ring' | 'settings'>,
+  parts: { readonly ring: RingView; readonly settings: () => OperationSettings },
   place: Place,
 ): readonly number[] {
   const { ring, settings } = parts;

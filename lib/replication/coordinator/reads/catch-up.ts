@@ -4,11 +4,19 @@
  * on all keys until then.
  */
 import { type Later, nothing } from '../../../base/later.ts';
+import type { System } from '../../../base/runtime/ports.ts';
+import type { Store } from '../../../storage/engine/store.ts';
 import type { Place } from '../../../storage/records/place.ts';
-import type { Parts } from '../common/parts.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
+import type { OperationSettings } from '../common/parts.ts';
 import type { ElementReads } from './element-reads.ts';
 
-type CatchUpParts = Pick<Parts, 'replica' | 'settings' | 'store' | 'system'>;
+interface CatchUpParts {
+  readonly replica: Replica;
+  readonly settings: () => OperationSettings;
+  readonly store: Store;
+  readonly system: System;
+}
 
 /** With very many keys it takes longer to find the large ones; the others get their rest then. */
 const catchUpMsMax = 30_000;

@@ -7,11 +7,19 @@
  * records that it has held.
  */
 import { isLater, type Later } from '../../../base/later.ts';
+import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../../storage/records/place.ts';
-import type { Parts } from '../common/parts.ts';
+import type { Damage } from '../common/damage.ts';
+import type { TermsView } from '../common/parts.ts';
 
 export function readToDecide<T>(
-  parts: Pick<Parts, 'damage' | 'lastMessages' | 'ring' | 'terms'>,
+  parts: {
+    readonly damage: Damage;
+    readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+    readonly ring: RingView;
+    readonly terms: TermsView;
+  },
   place: Place,
   r: number,
   read: (r: number) => Later<T>,

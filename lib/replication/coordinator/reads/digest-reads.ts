@@ -16,15 +16,18 @@ import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { showsSame, visible, withoutFlushed } from '../../../model/causal/visible.ts';
 import type { Visible } from '../../../model/strings/update.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
-import type { Parts } from '../common/parts.ts';
+import type { Waiting } from '../common/delay-line.ts';
+import type { Expiries } from '../common/expiries.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { QuorumRead, type ReadParts } from './quorum-read.ts';
 import { compared, versionOfState, writeComparison } from './read-messages.ts';
-import { SecondLooks } from './second-looks.ts';
 import { writeBack } from './write-back.ts';
 
-type DigestParts = ReadParts & Pick<Parts, 'expiries'>;
+interface DigestParts extends ReadParts {
+  readonly expiries: Expiries;
+}
 
 /** Converts a read into the caller's result. */
 interface Look<T> {
@@ -251,20 +254,54 @@ function readQuorum<T>(
 
 /** The value that a plain GET shows of a record. */
 export function shownOf(
-  parts: Pick<Parts, 'expiries' | 'replica'>,
+  parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
 ): Later<Visible | undefined> {
   return parts.expiries.told(certainlyShown(parts, record));
 }
 
 function certainlyShown(
-  parts: Pick<Parts, 'expiries' | 'replica'>,
+  parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
 ): Visible | undefined {
   countSiblings(parts, record);
   return visible(record, parts.expiries.latest.wallMs());
 }
 
-export function countSiblings({ replica }: Pick<Parts, 'replica'>, { siblings }: Record): void {
+export function countSiblings(
+  { replica }: { readonly replica: Replica },
+  { siblings }: Record,
+): void {
   if (siblings.length > 1) replica.plainReader.readsWithSiblings += 1;
+}
+
+/** How many keys may wait for this; others are left to the next read. */
+const looksMax = 256;
+
+/**
+ * Read repair (Dynamo 5) for bundled reads. If owners hold different versions, usually a write is
+ * under way to them. So they are read again when it must have ended, and only a remaining
+ * difference is repaired.
+ */
+class SecondLooks {
+  readonly #parts: ReadParts;
+  /** The waiting keys, by `memoryHash`. */
+  readonly #keys = new Set<number>();
+
+  constructor(parts: ReadParts) {
+    this.#parts = parts;
+  }
+
+  /** `r`: how many owners to ask, as the read did. */
+  add(place: Place, r: number): void {
+    if (this.#keys.size >= looksMax || this.#keys.has(place.memoryHash)) return;
+    this.#keys.add(place.memoryHash);
+    const look: Waiting = {
+      waited: () => {
+        this.#keys.delete(place.memoryHash);
+        new QuorumRead(this.#parts, place, r).start();
+      },
+    };
+    this.#parts.deadline.add(look);
+  }
 }

@@ -13,11 +13,13 @@ import { pause } from '../../../base/runtime/ports.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
+import type { Store } from '../../../storage/engine/store.ts';
 import { type Place, placeOfStorageKey } from '../../../storage/records/place.ts';
 import { recordIn } from '../../../storage/records/stored-record.ts';
 import { largeMin } from '../../../storage/replica/collections/found-keys.ts';
+import type { Damage } from '../common/damage.ts';
 import { timeoutFor } from '../common/deadlines.ts';
-import type { Parts } from '../common/parts.ts';
+import type { SlotHashes } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
 import {
@@ -29,7 +31,11 @@ import {
 import { QuorumRead, type ReadParts, soundCopiesNeeded } from './quorum-read.ts';
 import { unlikeElements } from './unlike-elements.ts';
 
-type ElementParts = ReadParts & Pick<Parts, 'damage' | 'store' | 'trees'>;
+interface ElementParts extends ReadParts {
+  readonly damage: Damage;
+  readonly store: Store;
+  readonly trees: SlotHashes;
+}
 type Elements = ElementsPage['elements'];
 
 /** How often two owners are compared, and after which time, until everything is read. */

@@ -10,10 +10,12 @@ import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { elementRange } from '../../../storage/engine/element-keys.ts';
 import { justAbove } from '../../../storage/engine/keys.ts';
 import type { Put } from '../../../storage/engine/storage.ts';
+import type { Store } from '../../../storage/engine/store.ts';
 import { covers } from '../../../storage/records/head-row.ts';
 import { type Place, placeOfStorageKey } from '../../../storage/records/place.ts';
 import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';
-import type { Parts } from '../common/parts.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
+import type { SlotHashes } from '../common/parts.ts';
 import {
   decodeElementsRequest,
   type ElementsPage,
@@ -27,12 +29,16 @@ const pageRows = 500;
 /** So often rows are read for one page, however few of them are sent. */
 const readsMax = 100;
 
-type ServiceParts = Pick<Parts, 'replica' | 'store' | 'trees'>;
+export interface ElementServiceDeps {
+  readonly replica: Replica;
+  readonly store: Store;
+  readonly trees: SlotHashes;
+}
 
 export class ElementService {
-  readonly #parts: ServiceParts;
+  readonly #parts: ElementServiceDeps;
 
-  constructor(parts: ServiceParts) {
+  constructor(parts: ElementServiceDeps) {
     this.#parts = parts;
   }
 

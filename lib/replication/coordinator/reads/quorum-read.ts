@@ -12,17 +12,23 @@
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { after, Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { HintStore } from '../../../storage/replica/hint-store.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { isCorruptThere } from '../common/damage.ts';
 import { timeoutFor } from '../common/deadlines.ts';
-import type { Wait, Waiting } from '../common/delay-line.ts';
+import type { DelayLine, Wait, Waiting } from '../common/delay-line.ts';
 import { type Answer, GetCore, overlappingR } from '../common/get-core.ts';
 import { readHead, writeHead } from '../common/heads.ts';
-import type { AskingParts, Parts } from '../common/parts.ts';
+import type { OperationCounts } from '../common/operation-counts.ts';
+import type { AskingParts, OperationSettings } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
 import { tooFew } from '../common/unanswered.ts';
+import type { Undelivered } from '../common/undelivered.ts';
 import {
   decodeReadAnswer,
   encodeRead,
@@ -33,9 +39,16 @@ import {
 } from './read-messages.ts';
 import { writeBack } from './write-back.ts';
 
-export type ReadParts = AskingParts &
-  Pick<Parts, 'background' | 'counts' | 'deadline' | 'hedge' | 'hints' | 'mac' | 'replica'> &
-  Pick<Parts, 'undelivered'>;
+export interface ReadParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly counts: OperationCounts;
+  readonly deadline: DelayLine;
+  readonly hedge: DelayLine;
+  readonly hints: HintStore;
+  readonly mac: (bytes: Buffer) => Buffer;
+  readonly replica: Replica;
+  readonly undelivered: Undelivered;
+}
 
 /** How many repairs may be under way; further ones are left to the next read. */
 const repairsMax = 256;
@@ -353,7 +366,7 @@ export class QuorumRead implements Waiting {
  * no others.
  */
 export function soundCopiesNeeded(
-  { ring, settings }: Pick<Parts, 'ring' | 'settings'>,
+  { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
   db: number,
 ): number {
   return Math.min(overlappingR(ring.n, settings().quorum(db).w), ring.n - 1);

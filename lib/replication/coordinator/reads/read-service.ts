@@ -2,12 +2,15 @@
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { sameBytes } from '../../../base/bytes.ts';
 import { after, type Later } from '../../../base/later.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
 import type { HeldRow } from '../../../storage/records/current.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { HintStore } from '../../../storage/replica/hint-store.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { refuseStale } from '../common/heads.ts';
-import type { Parts } from '../common/parts.ts';
+import type { Undelivered } from '../common/undelivered.ts';
 import {
   addOther,
   type Comparison,
@@ -20,7 +23,13 @@ import {
   versionOfState,
 } from './read-messages.ts';
 
-type ReadParts = Pick<Parts, 'hints' | 'mac' | 'replica' | 'ring' | 'undelivered'>;
+export interface ReadServiceDeps {
+  readonly hints: HintStore;
+  readonly mac: (bytes: Buffer) => Buffer;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly undelivered: Undelivered;
+}
 
 /** Sending more takes longer than a request should. */
 const largeRecordBytes = 1024 * 1024;
@@ -29,9 +38,9 @@ const othersBytesMax = 64 * 1024;
 const othersRoomBytes = 1024;
 
 export class ReadService {
-  readonly #parts: ReadParts;
+  readonly #parts: ReadServiceDeps;
 
-  constructor(parts: ReadParts) {
+  constructor(parts: ReadServiceDeps) {
     this.#parts = parts;
   }
 
@@ -110,4 +119,4 @@ function answerTo({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadA
     : { kind: 'record', record: held.record };
 }
 
-type Hash = Parts['mac'];
+type Hash = (bytes: Buffer) => Buffer;

@@ -6,18 +6,25 @@
 import { Deferred, nothing, outcomeOf } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
+import type { DelayLine } from '../common/delay-line.ts';
 import { writeHead } from '../common/heads.ts';
-import type { AskingParts, Parts } from '../common/parts.ts';
+import type { AskingParts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
+import type { Undelivered } from '../common/undelivered.ts';
 
 /**
  * Settles once these owners hold the record or cannot be reached, and when the time of a read that
  * began at `sinceMs` is over.
  */
 export function writeBack(
-  parts: AskingParts & Pick<Parts, 'deadline' | 'replica' | 'undelivered'>,
+  parts: AskingParts & {
+    readonly deadline: DelayLine;
+    readonly replica: Replica;
+    readonly undelivered: Undelivered;
+  },
   place: Place,
   record: Record,
   members: readonly number[],

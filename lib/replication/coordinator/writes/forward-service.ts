@@ -1,34 +1,42 @@
 /** Coordinates the writes that other nodes forward (`forward.ts`). */
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import type { System } from '../../../base/runtime/ports.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
 import type { Request } from '../../../cluster/transport/transport.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { ownRequest, ownUpdate } from '../common/borrowed.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import { tooLate, whileAwaited } from '../common/deadlines.ts';
 import type { Gates } from '../common/gates.ts';
 import { refuseStale } from '../common/heads.ts';
-import type { Parts } from '../common/parts.ts';
+import type { LeadershipView } from '../common/parts.ts';
 import { refuseElsewhere } from '../common/routes.ts';
 import { readsNothing } from '../common/update-core.ts';
 import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forward-messages.ts';
 import type { WriteCoordinator } from './write-coordinator.ts';
 
-type ForwardParts = Pick<
-  Parts,
-  'catchUp' | 'replica' | 'ring' | 'succession' | 'system' | 'underWay'
->;
+export interface ForwardServiceDeps {
+  readonly catchUp: (member: number) => Later<void>;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly succession: LeadershipView;
+  readonly system: System;
+  readonly underWay: UnderWay;
+}
 type ForwardRequest = ReturnType<typeof decodeForward>;
 
 /** How much longer than its deadline a request may have been on its way: a ping's period. */
 const tokenAgeMs = 300;
 
 export class ForwardService {
-  readonly #parts: ForwardParts;
+  readonly #parts: ForwardServiceDeps;
   readonly #here: WriteCoordinator;
   readonly #gates: Gates;
 
   /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
-  constructor(parts: ForwardParts, here: WriteCoordinator, gates: Gates) {
+  constructor(parts: ForwardServiceDeps, here: WriteCoordinator, gates: Gates) {
     this.#parts = parts;
     this.#here = here;
     this.#gates = gates;

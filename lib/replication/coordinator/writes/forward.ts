@@ -12,17 +12,26 @@ import { pushed } from '../../../base/lists.ts';
 import type { Cohort } from '../../../cluster/leadership/under-way.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
+import type { DelayLine } from '../common/delay-line.ts';
 import { isStale, routeHead } from '../common/heads.ts';
-import type { AskingParts, Parts } from '../common/parts.ts';
+import type { OperationCounts } from '../common/operation-counts.ts';
+import type { AskingParts, LeadershipView, TermsView } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { tooFew } from '../common/unanswered.ts';
 import { type BundledForwards, forwardBytesMax } from './bundled-forwards.ts';
 import { encodeForward, type Forwarded, restamped } from './forward-messages.ts';
 import type { Needs } from './write-coordinator.ts';
 
-type ForwardParts = AskingParts &
-  Pick<Parts, 'catchUp' | 'counts' | 'hedge' | 'replica' | 'succession' | 'terms'>;
+interface ForwardParts extends AskingParts {
+  readonly catchUp: (member: number) => Later<void>;
+  readonly counts: OperationCounts;
+  readonly hedge: DelayLine;
+  readonly replica: Replica;
+  readonly succession: LeadershipView;
+  readonly terms: TermsView;
+}
 
 export interface ForwardPlan<T> {
   /** Candidates by the layouts that are active now, the best first. */
@@ -237,7 +246,7 @@ class Forwarding<T> {
 }
 
 export function forward<T>(
-  parts: ForwardParts & Pick<Parts, 'deadline'>,
+  parts: ForwardParts & { readonly deadline: DelayLine },
   bundled: BundledForwards,
   place: Place,
   plan: ForwardPlan<T>,

@@ -8,15 +8,19 @@
 import { emptyBytes, own } from '../../../base/bytes.ts';
 import { RedisError } from '../../../base/errors.ts';
 import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { type PeerId, type Request, refusalText } from '../../../cluster/transport/transport.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { compareDots, covered } from '../../../model/causal/version-vector.ts';
 import { winner } from '../../../model/causal/visible.ts';
+import type { Store } from '../../../storage/engine/store.ts';
+import type { HintStore } from '../../../storage/replica/hint-store.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import type { Pending } from '../../../storage/replica/rows/overlay.ts';
 import { accessOfLate } from '../common/damage.ts';
 import { refuseStale } from '../common/heads.ts';
-import type { Parts } from '../common/parts.ts';
+import type { OperationCounts } from '../common/operation-counts.ts';
 import {
   decodeHint,
   decodeReplicate,
@@ -28,12 +32,18 @@ import {
 } from '../common/replicate-messages.ts';
 import { isSameRecord } from './record-trade.ts';
 
-type KeepParts = Pick<Parts, 'counts' | 'hints' | 'replica' | 'ring' | 'store'>;
+export interface KeepServiceDeps {
+  readonly counts: OperationCounts;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly store: Store;
+}
 
 export class KeepService {
-  readonly #parts: KeepParts;
+  readonly #parts: KeepServiceDeps;
 
-  constructor(parts: KeepParts) {
+  constructor(parts: KeepServiceDeps) {
     this.#parts = parts;
   }
 

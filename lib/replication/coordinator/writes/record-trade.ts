@@ -3,11 +3,14 @@
  * or replaces one that this node cannot read.
  */
 import type { Later } from '../../../base/later.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import type { Transport } from '../../../cluster/transport/transport.ts';
 import { emptyRecord, type Record } from '../../../model/causal/record.ts';
 import { compareDots, compareVersions } from '../../../model/causal/version-vector.ts';
 import type { Place } from '../../../storage/records/place.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { writeHead } from '../common/heads.ts';
-import type { Parts } from '../common/parts.ts';
+import type { OperationCounts } from '../common/operation-counts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { decodeHeld, encodeReplicate, replicateFlags } from '../common/replicate-messages.ts';
 import { QuorumRead, type ReadParts, soundCopiesNeeded } from '../reads/quorum-read.ts';
@@ -20,7 +23,12 @@ const timeoutMs = 30_000;
  * write comes. Fails with a PeerError or a StoreError.
  */
 export async function trade(
-  parts: Pick<Parts, 'counts' | 'replica' | 'ring' | 'transport'>,
+  parts: {
+    readonly counts: OperationCounts;
+    readonly replica: Replica;
+    readonly ring: RingView;
+    readonly transport: Transport;
+  },
   member: number,
   place: Place,
 ): Promise<void> {

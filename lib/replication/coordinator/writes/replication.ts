@@ -14,15 +14,19 @@
  */
 import type { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Waiter } from '../../../storage/engine/write-batch.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { HintKind } from '../../../storage/records/standing.ts';
+import type { HintStore } from '../../../storage/replica/hint-store.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
 import { timeoutFor } from '../common/deadlines.ts';
-import type { Wait, Waiting } from '../common/delay-line.ts';
+import type { DelayLine, Wait, Waiting } from '../common/delay-line.ts';
 import { isStale, writeHead } from '../common/heads.ts';
-import type { AskingParts, Parts } from '../common/parts.ts';
+import type { OperationCounts } from '../common/operation-counts.ts';
+import type { AskingParts } from '../common/parts.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 import { PutCore } from '../common/put-core.ts';
 import {
@@ -34,8 +38,14 @@ import {
 } from '../common/replicate-messages.ts';
 import { uncertain } from '../common/unanswered.ts';
 
-export type ReplicationParts = AskingParts &
-  Pick<Parts, 'background' | 'catchUp' | 'counts' | 'hedge' | 'hints' | 'replica'>;
+export interface ReplicationParts extends AskingParts {
+  readonly background: AdmissionController;
+  readonly catchUp: (member: number) => Later<void>;
+  readonly counts: OperationCounts;
+  readonly hedge: DelayLine;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+}
 
 export interface ReplicationNeeds {
   readonly w: number;

@@ -1,11 +1,16 @@
 /** What a write of a ring is to do, and what it does it with (quorum-write.ts). */
+
+import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
+import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Current } from '../../../storage/records/current.ts';
 import type { Decision } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
+import type { Damage } from '../common/damage.ts';
+import type { Expiries } from '../common/expiries.ts';
 import type { Gates } from '../common/gates.ts';
-import type { Parts } from '../common/parts.ts';
+import type { LeadershipView, TermsView } from '../common/parts.ts';
 import type { RingWaits } from '../common/ring-waits.ts';
 import type { Undecided } from '../common/undecided.ts';
 import type { BatchedReads } from '../reads/batched-reads.ts';
@@ -14,9 +19,14 @@ import type { ReadParts } from '../reads/quorum-read.ts';
 import type { BundledWrites } from './bundled-writes.ts';
 import type { ReplicationParts } from './replication.ts';
 
-export type WriteParts = ReadParts &
-  ReplicationParts &
-  Pick<Parts, 'damage' | 'decisions' | 'expiries' | 'lastMessages' | 'succession' | 'terms'>;
+export interface WriteParts extends ReadParts, ReplicationParts {
+  readonly damage: Damage;
+  readonly decisions: UnderWay;
+  readonly expiries: Expiries;
+  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+  readonly succession: LeadershipView;
+  readonly terms: TermsView;
+}
 
 /** What all writes of a node share. */
 export interface WriteTools {
