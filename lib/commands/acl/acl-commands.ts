@@ -1,4 +1,6 @@
-/** ACL: the users of this node. What rules mean is in `users/`. */
+/**
+ * The ACL command, which manages this node's users. Rules are parsed and evaluated in `redis/acl/`.
+ */
 import { RedisError } from '../../base/errors.ts';
 import { categories } from '../../redis/acl/catalogue.ts';
 import { allowsChannel } from '../../redis/acl/decision.ts';
@@ -19,7 +21,7 @@ const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 const wordsOf = (args: readonly Buffer[], from: number): string[] =>
   args.slice(from).map((argument) => argument.toString('latin1'));
 
-/** All rules count, or none. */
+/** Applies the rules atomically: if any rule is invalid, the user is unchanged. */
 function setUser(call: Call, args: readonly Buffer[]): Reply {
   const { users } = call.ports.connections;
   const [name = '', ...words] = wordsOf(args, 2);
@@ -98,7 +100,7 @@ function generatePassword({ ports }: Call, args: readonly Buffer[]): Reply {
     .slice(0, digits);
 }
 
-/** Whether the user might run the command, which is not run. */
+/** Reports whether the user is allowed to run the command, without running it. */
 function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Reply {
   const name = argument(args, 2);
   const request = args.slice(3);
@@ -275,7 +277,7 @@ const subcommands: readonly Command[] = [
   helpSubcommand('server', '6.0.0'),
 ];
 
-// Connections end when their user is deleted, or may no longer hear what they listen to.
+// A connection is closed when its user is deleted or loses access to a subscribed channel.
 
 function endConnectionsOf(call: Call, user: User): void {
   for (const client of clientsOf(call, user)) {
@@ -302,7 +304,7 @@ function clientsOf({ ports }: Call, user: User): readonly Client[] {
   return ports.connections.clients.all().filter(({ session }) => session.user === user);
 }
 
-/** One's own connection has its answer first. */
+/** The caller's own connection is closed only after its reply has been sent. */
 function end({ session }: Call, client: Client): void {
   if (client.session === session) session.closing = true;
   else client.kill('now');

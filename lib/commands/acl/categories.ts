@@ -1,4 +1,4 @@
-/** Redis' categories of commands: some follow from the flags of a row, one from its group. */
+/** Derives a command's Redis ACL categories from its flags and its group. */
 import { categories } from '../../redis/acl/catalogue.ts';
 import type { Command } from '../core/command.ts';
 import { groupCategories } from '../metadata/command-facts.ts';
@@ -20,7 +20,7 @@ const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {
   scripting: 'scripting',
 };
 
-/** `fullName`: with its parent. */
+/** For a subcommand, `fullName` includes the parent, as in `acl|list`. */
 export function categoriesOf({
   row,
   fullName,

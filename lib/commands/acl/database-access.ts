@@ -7,7 +7,7 @@ import type { QueuedRequest, Session } from '../session/session.ts';
 import { categoriesOf } from './categories.ts';
 
 const onAllDatabases = new Set(['flushall', 'swapdb', 'dyn.load']);
-/** These use the selected database although their categories do not say so. */
+/** Commands that use the selected database although their ACL categories do not imply it. */
 const onSelectedDatabase = new Set(['watch', 'cluster|countkeysinslot', 'cluster|getkeysinslot']);
 const dataCategories = new Set(['keyspace', 'read', 'write']);
 

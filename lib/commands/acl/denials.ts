@@ -1,4 +1,4 @@
-/** What is refused to users goes into the log of ACL LOG. */
+/** Records denied commands and failed logins for ACL LOG. */
 import type { Denial } from '../../redis/acl/decision.ts';
 import type { Refused } from '../../redis/acl/denial-log.ts';
 import { clientLine } from '../core/client-line.ts';
@@ -8,7 +8,9 @@ import { defaultName } from '../session/users.ts';
 
 type Asked = Pick<Call, 'ports' | 'session' | 'unit'>;
 
-/** A script may run again before it counts, so what it was refused is noted when it does. */
+/**
+ * Inside a transaction the denial is logged on commit, because a script may be retried before then.
+ */
 export function noteDenial(
   asked: Asked,
   { fullName }: CommandEntry,
@@ -23,7 +25,7 @@ export function noteDenial(
   else asked.unit.onCommit(() => note(asked, refused));
 }
 
-/** `command`: as the client wrote it. */
+/** `command` is the command name as the client spelled it. */
 export function noteWrongPassword(asked: Asked, command: Buffer | undefined, user: string): void {
   const object = command?.toString('latin1') ?? '';
   note(asked, { reason: 'auth', context: contextOf(asked.session), object, user });

@@ -1,4 +1,7 @@
-/** What commands do with their keys, by their rows and the exceptions of `command-facts.ts`. */
+/**
+ * Derives how a command accesses its keys (Redis' key-spec flags) from its command table entry and
+ * the exceptions in `command-facts.ts`.
+ */
 
 import type { CommandEntry } from '../core/command.ts';
 import { type Access, keyAccess } from '../metadata/command-facts.ts';
@@ -6,10 +9,13 @@ import { isWord } from '../protocol/arguments.ts';
 
 const reads: Access = ['RO', 'access'];
 const changes: Access = ['RW', 'access', 'update'];
-/** The access to a key that follows a word: `STORE key`. */
+/** Access flags for a destination key that follows a keyword, as in `STORE key`. */
 export const replaces: Access = ['OW', 'update'];
 
-/** What the command does with its first key, its second, ...; the last is for all further ones. */
+/**
+ * Returns the access flags for each of the command's keys in order. The last entry applies to all
+ * remaining keys.
+ */
 export function accessesOf({ row, fullName }: CommandEntry): readonly Access[] {
   const known = keyAccess.get(fullName);
   if (known !== undefined) return known;
@@ -18,7 +24,7 @@ export function accessesOf({ row, fullName }: CommandEntry): readonly Access[] {
   return [keysBehind === undefined && (isScript || flags.includes('write')) ? changes : reads];
 }
 
-/** Commands whose options decide it. */
+/** Commands whose key access depends on their options. */
 const chosenAccess: ReadonlyMap<string, (request: readonly Buffer[]) => Access> = new Map([
   ['set', (request) => (hasWord(request.slice(3), 'get') ? changes : replaces)],
   ['bitfield', (request) => (['set', 'incrby'].some((w) => hasWord(request, w)) ? changes : reads)],
@@ -28,7 +34,7 @@ function hasWord(request: readonly Buffer[], word: string): boolean {
   return request.some((argument) => isWord(argument, word));
 }
 
-/** What the request does with the key at that place among its keys. */
+/** Returns the access flags for the key at index `at` among the request's keys. */
 export function accessTo(entry: CommandEntry, at: number, request: readonly Buffer[]): Access {
   if (at > 0 && entry.row.targetsBehind !== undefined) return replaces;
   const accesses = accessesOf(entry);

@@ -1,4 +1,7 @@
-/** Whether the user of a connection may run a request, and what Redis answers if not. */
+/**
+ * Checks requests against the ACL permissions of the connection's user, and formats Redis' errors
+ * for denied requests.
+ */
 
 import { RedisError } from '../../base/errors.ts';
 import {
@@ -15,7 +18,10 @@ import type { Session } from '../session/session.ts';
 import { databasesOf, nextDatabase } from './database-access.ts';
 import { accessTo } from './key-access.ts';
 
-/** Undefined: it may, which is decided at once for a user that may do everything. */
+/**
+ * Returns the reason why the request is denied, or undefined if it is allowed. Unrestricted users
+ * skip all checks.
+ */
 export function denialFor(
   session: Pick<Session, 'user' | 'db' | 'queue'>,
   entry: CommandEntry,
@@ -88,7 +94,7 @@ function channelsOf(name: string, args: readonly Buffer[]): readonly ChannelUse[
 
 const asterisk = '*'.charCodeAt(0);
 
-/** The option of SORT that reads other keys: `BY weight_*`, `GET name_*`. */
+/** Returns the first SORT option that reads other keys, such as `BY weight_*` or `GET name_*`. */
 function patternOfSort(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
   for (let at = 2; at < args.length - 1; at += 1) {
     if (isWord(args[at], 'get')) return 'GET';
@@ -99,7 +105,7 @@ function patternOfSort(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
   return undefined;
 }
 
-/** The answer to a client. */
+/** Returns the error message for a denied command that the client sent directly. */
 export function refusalText(denial: Denial, entry: CommandEntry, args: readonly Buffer[]): string {
   if (denial.reason === 'any-key') return sortRefusal(args);
   if (denial.reason === 'database') return 'NOPERM No permissions to access database';
@@ -124,7 +130,9 @@ const sinceQueued = {
   channel: 'no permission to access one of the channels used as arguments',
 } as const;
 
-/** The answer inside EXEC, when the user was allowed more as the command was queued. */
+/**
+ * Returns the error message for a command whose permission was revoked between queueing and EXEC.
+ */
 export function refusalInExec({ reason }: Denial): string {
   return (
     'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC ' +
@@ -139,7 +147,7 @@ const inScripts = {
   channel: "can't publish to the channel mentioned in the command",
 } as const;
 
-/** The answer to a script. */
+/** Returns the error message for a denied command called from a script. */
 export function refusalInScript(denial: Denial, args: readonly Buffer[]): string {
   if (denial.reason === 'any-key') return sortRefusal(args);
   return `ERR The user executing the script ${inScripts[denial.reason]}`;

@@ -1,7 +1,8 @@
 /**
- * The slot map as Redis 7 prints it: CLUSTER SLOTS, SHARDS, NODES and INFO. Every member is a
- * master with the slots that it is first for, and in SLOTS and SHARDS a replica of those for which
- * it is a further owner. A view is made once for a map: clients reread it after every error.
+ * Formats the slot map as Redis 7 does for CLUSTER SLOTS, SHARDS, NODES and INFO. Every member
+ * appears as the master of the slots whose preference list it heads. SLOTS and SHARDS also list it
+ * as a replica of the other slots it owns. Replies are cached per map, because clients reload the
+ * map after every error.
  */
 
 import { rangesByMaster, type SlotMapMember } from '../../model/ring/slot-map.ts';
@@ -26,9 +27,9 @@ function madeOnce(make: (map: ShownMap) => Reply): View {
 }
 
 /**
- * Here every master is a replica of others, which no Redis Cluster has: redis-py, and node-redis
- * with `useReplicas`, take a node for what they see it as first, and would count the others no
- * masters. So the reply begins with one slot of each master without its replicas.
+ * Unlike in Redis Cluster, every master is also a replica of other masters. redis-py, and
+ * node-redis with `useReplicas`, give a node the role in which it first appears, so they would miss
+ * some masters. The reply therefore starts with one slot per master, listed without replicas.
  */
 export const slotsView: View = madeOnce(({ runs, members, endpointType }) => {
   const nodes = members.map(({ id, endpoint, host, hostname, port }): Reply => {
@@ -54,7 +55,7 @@ export const slotsView: View = madeOnce(({ runs, members, endpointType }) => {
   return [...introductions.values(), ...rows];
 });
 
-/** One for each different row, and one for each member without slots. */
+/** Reports one shard per distinct preference list, plus one for each member that owns no slots. */
 export const shardsView: View = madeOnce(({ runs, members }) => {
   const shards = new Map<
     string,
@@ -99,7 +100,7 @@ function shardNode(member: ShownMember | undefined, role: 'master' | 'replica'):
   ]);
 }
 
-/** Redis' words; a member that comes or goes is a master like any other. */
+/** CLUSTER NODES flags by member state. Joining and leaving members appear as ordinary masters. */
 const flagsOf: { readonly [state in SlotMapMember['state']]: string } = {
   up: 'master',
   suspect: 'master,fail?',
@@ -124,7 +125,10 @@ function textOf({ start, end }: SlotRange): string {
   return start === end ? `${start}` : `${start}-${end}`;
 }
 
-/** The state is `ok` unless a slot has no owner that is up: then nothing can read it. */
+/**
+ * `cluster_state` is `ok` unless all owners of some slot are down, which makes that slot
+ * unreadable.
+ */
 export const infoView: View = madeOnce((map) => {
   const { members, version } = map;
   const masters = rangesByMaster(map).map((ranges, index) => ({

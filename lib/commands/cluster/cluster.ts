@@ -1,8 +1,8 @@
 /**
- * CLUSTER, and what cluster clients say to a node before they ask it for something. With
- * `cluster-enabled yes` this node shows the ring as a Redis Cluster whose slot map is the
- * preference list; because every node takes every key, nothing is ever redirected. What Redis has
- * done to slots by hand (ADDSLOTS, SETSLOT, FAILOVER, ...) is not there: the ring does it.
+ * CLUSTER, READONLY, READWRITE and ASKING. With `cluster-enabled yes`, this node presents the ring
+ * as a Redis Cluster whose slot map follows the preference lists. Every node accepts every key, so
+ * clients are never redirected. Manual slot management (ADDSLOTS, SETSLOT, FAILOVER, ...) is not
+ * supported, because the ring handles it automatically.
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -17,7 +17,7 @@ import { isCluster } from '../settings/settings.ts';
 import { infoView, nodesView, shardsView, slotsView } from './cluster-views.ts';
 import { shownMap } from './shown-map.ts';
 
-/** Wraps the handlers of this file: they fail without `cluster-enabled yes`. */
+/** Wraps a handler so that it fails unless `cluster-enabled yes` is set. */
 function inCluster(handler: Handler): Handler {
   return (call, args) => {
     if (!isCluster(call.ports)) throw new RedisError(clusterDisabled);
@@ -44,7 +44,7 @@ const getKeysInSlot: Handler = (call, args) => {
   return keysInSlot(call, slot, count);
 };
 
-/** The slot is a stretch of what SCAN walks through. */
+/** Keys are stored in slot order, so a slot is a contiguous range of SCAN cursors. */
 async function keysInSlot({ coordinator }: Call, slot: number, count: number): Promise<Reply> {
   const end = BigInt(slot + 1) << 32n;
   const found: Buffer[] = [];
@@ -70,7 +70,7 @@ const meet: Handler = ({ ports }, args) => {
   return after(ports.cluster.changes.join(host, peerPort), () => ok);
 };
 
-/** The offset that Redis assumes. */
+/** Redis' default offset from the client port to the cluster bus port. */
 const peerPortOffset = 10_000;
 
 function portAt(args: readonly Buffer[], at: number, kind: 'base' | 'bus'): number {
@@ -82,17 +82,20 @@ function isPort(port: number): boolean {
   return port >= 1 && port <= 65_535;
 }
 
-/** Redis forgets a node for a minute; here one that is given up is never taken back. */
+/**
+ * Always fails. Redis bans a forgotten node for only a minute, whereas removal from the ring is
+ * permanent.
+ */
 const forget: Handler = (call, args) => {
   const { id, isSelf } = known(call, args);
   if (isSelf) throw new RedisError("ERR I tried hard but I can't forget myself...");
   throw new RedisError(
-    'ERR CLUSTER FORGET would give the node up for ever: ' +
-      `say DYN.RING REMOVE ${id} if it is dead, DYN.RING LEAVE ${id} if it is not`,
+    'ERR CLUSTER FORGET is not supported because removing a node is permanent; use ' +
+      `DYN.RING REMOVE ${id} if the node is dead, or DYN.RING LEAVE ${id} if it is running`,
   );
 };
 
-/** The member that the third argument names. */
+/** Looks up the member whose id is `args[2]`. Throws if the id is unknown. */
 function known({ ports }: Call, args: readonly Buffer[]): { id: string; isSelf: boolean } {
   const id = argument(args, 2).toString();
   const { members, self } = ports.cluster.slotMap();
@@ -120,28 +123,28 @@ const views: readonly Command[] = [
     ...view,
     name: 'slots',
     since: '3.0.0',
-    summary: 'Show the ranges of slots, each with its owners in preference order',
+    summary: 'Return the slot ranges and their owners in preference order',
     handler: (call) => slotsView(shownMap(call)),
   },
   {
     ...view,
     name: 'shards',
     since: '7.0.0',
-    summary: 'Show the different rows of owners, each with its slots',
+    summary: 'Return each distinct list of owners and its slots',
     handler: (call) => shardsView(shownMap(call)),
   },
   {
     ...view,
     name: 'nodes',
     since: '3.0.0',
-    summary: 'Show the members, each with the slots that it is first for',
+    summary: 'Return the members and the slots that each one coordinates',
     handler: (call) => nodesView(shownMap(call)),
   },
   {
     ...view,
     name: 'info',
     since: '3.0.0',
-    summary: 'Show whether all slots have an owner that is up',
+    summary: 'Return the cluster state, including whether every slot has a live owner',
     handler: (call) => infoView(shownMap(call)),
   },
   {
@@ -165,7 +168,7 @@ const views: readonly Command[] = [
     name: 'countkeysinslot',
     arity: 3,
     since: '3.0.0',
-    summary: 'Return how many keys of a slot the node holds',
+    summary: 'Return the number of keys that this node stores in a slot',
     syntax: 'slot',
     handler: countKeysInSlot,
   },
@@ -174,7 +177,7 @@ const views: readonly Command[] = [
     name: 'getkeysinslot',
     arity: 4,
     since: '3.0.0',
-    summary: 'Return keys of a slot that the node is first for',
+    summary: 'Return key names in a slot that this node coordinates',
     syntax: 'slot count',
     handler: getKeysInSlot,
   },
@@ -186,7 +189,7 @@ const changes: readonly Command[] = [
     name: 'meet',
     arity: -4,
     since: '3.0.0',
-    summary: 'Join this node and another one',
+    summary: 'Join this node and another node into one ring',
     syntax: 'ip port [cluster-bus-port]',
     handler: meet,
   },
@@ -195,7 +198,7 @@ const changes: readonly Command[] = [
     name: 'forget',
     arity: 3,
     since: '3.0.0',
-    summary: 'Refused with the DYN.RING command that gives a node up',
+    summary: 'Not supported: use DYN.RING REMOVE or DYN.RING LEAVE',
     syntax: 'node-id',
     handler: forget,
   },
@@ -204,7 +207,7 @@ const changes: readonly Command[] = [
     name: 'saveconfig',
     arity: 2,
     since: '3.0.0',
-    summary: 'Nothing to do: the ring is on the disk of every node',
+    summary: 'Do nothing: every node saves the ring layout automatically',
     syntax: '',
     handler: () => ok,
   },
@@ -231,7 +234,7 @@ const changes: readonly Command[] = [
     name: 'count-failure-reports',
     arity: 3,
     since: '3.0.0',
-    summary: 'Return 0: members agree on who is down by gossip',
+    summary: 'Return 0: failures are detected by gossip',
     syntax: 'node-id',
     handler: aboutMember(0),
   },
@@ -263,18 +266,18 @@ export const clusterCommands: readonly Command[] = [
     ...mode,
     name: 'readonly',
     flags: ['loading', 'stale', 'fast'],
-    summary: 'Accept reads of slots for which the node is not first: always so here',
+    summary: 'Do nothing: every node already serves reads for every slot',
   },
   {
     ...mode,
     name: 'readwrite',
     flags: ['loading', 'stale', 'fast'],
-    summary: 'Undo READONLY: nothing to do here',
+    summary: 'Do nothing: READONLY has no effect to undo',
   },
   {
     ...mode,
     name: 'asking',
     flags: ['fast'],
-    summary: 'Sent by cluster clients after an -ASK redirect, which no node here sends',
+    summary: 'Do nothing: nodes never send -ASK redirects',
   },
 ];

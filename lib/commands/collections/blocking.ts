@@ -1,8 +1,8 @@
 /**
- * Commands that wait until a key has something for them (BLPOP, BZPOPMIN, XREAD BLOCK, ...). Such a
- * command is a try that answers null if there is nothing. It is tried once; then its client waits
- * (replication/transactions/key-waits.ts) and tries again whenever it is called. Inside MULTI and scripts it is tried
- * once and never waits, as in Redis.
+ * Shared logic for blocking commands (BLPOP, BZPOPMIN, XREAD BLOCK, ...). Each command supplies a
+ * non-blocking attempt that returns null if no data is available. If the first attempt finds
+ * nothing, the client blocks (replication/transactions/key-waits.ts) and retries on every wakeup.
+ * As in Redis, a command inside MULTI or a script makes one attempt and never blocks.
  */
 
 import type { ErrorCode } from '../../base/error-codes.ts';
@@ -16,8 +16,8 @@ import type { Session } from '../session/session.ts';
 import { type Alone, aloneOfCounted, isNothing, popsFromFirst } from './key-by-key.ts';
 
 /**
- * A try was refused, because a key holds something else or a group is gone. Answers the error that
- * ends the wait; undefined: it goes on.
+ * Called when an attempt fails because a key has changed type or a consumer group was deleted.
+ * Returns the error with which to unblock the client, or undefined to keep waiting.
  */
 export type EndOfWait = (
   refusal: RedisError,
@@ -26,30 +26,38 @@ export type EndOfWait = (
 ) => Promise<RedisError | undefined>;
 
 export interface Blocking {
-  /** A unit of work; answers null or the null array if there is nothing. */
+  /**
+   * Runs the command once as a transaction. Returns null or the null array if no data is available.
+   */
   readonly attempt: Handler;
   readonly keysOf: (args: readonly Buffer[]) => readonly Buffer[];
-  /** The same request for one of several keys, by its place among them. */
+  /** Rewrites a multi-key request to use only the key at the given index. */
   readonly alone: Alone;
-  /** Milliseconds, 0: for ever; undefined: it does not wait. Throws if the argument is wrong. */
+  /**
+   * Returns the timeout in milliseconds, 0 to block forever, or undefined not to block. Throws if
+   * the argument is invalid.
+   */
   readonly timeoutOf: (args: readonly Buffer[]) => number | undefined;
-  /** What it answers when the time is over. */
   readonly nothing: Reply;
-  /** The key of which it has taken an element; left out: it only reads. */
+  /** Returns the key from which an element was consumed. Omitted by commands that only read. */
   readonly takenFrom?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
-  /** An element is for one client of each line (replication/transactions/waiting-room.ts). */
+  /**
+   * Names the client's wait queue. A new element wakes one client per queue
+   * (replication/transactions/waiting-room.ts).
+   */
   readonly lineOf?: (args: readonly Buffer[]) => string;
-  /** The request of the tries after the first, if that is another one. */
+  /** Returns the request to use for retries, if it differs from the original. */
   readonly whileWaiting?: (args: readonly Buffer[]) => readonly Buffer[];
-  /** Left out: it waits on until a key holds what it can take. */
+  /** If omitted, the client stays blocked until a key of the right type has data. */
   readonly endOf?: EndOfWait;
   /**
-   * What it has taken goes back if the answer is lost (replication/transactions/parcels.ts), so it is tried again.
+   * Set if popped elements are requeued when the reply is lost
+   * (replication/transactions/parcels.ts), which makes it safe to retry an uncertain attempt.
    */
   readonly comesBack?: true;
 }
 
-/** Timers hold no more; 24 days. */
+/** The longest delay that a timer supports, about 24 days. */
 const timerMsMax = 2 ** 31 - 1;
 
 export function blocking(command: Blocking): Handler {
@@ -77,8 +85,9 @@ export function blocking(command: Blocking): Handler {
 }
 
 /**
- * A step of a command that may be going to wait, in which CLIENT UNBLOCK can reach it as in Redis,
- * where it would be waiting by then. `next` gets the reply that this has asked for.
+ * Awaits a step that precedes blocking, and lets CLIENT UNBLOCK reach the client meanwhile, because
+ * in Redis it would already be blocked. `next` receives the step's result and the reply requested
+ * by CLIENT UNBLOCK, if any.
  */
 export async function beforeWait<T>(
   session: Session,
@@ -99,7 +108,7 @@ export async function beforeWait<T>(
   return next(value, ended);
 }
 
-/** `endAtMs`: by the monotonic clock; 0: never. */
+/** `deadlineMs` is a monotonic time, or 0 to block forever. */
 async function waitFor(
   call: Call,
   command: Blocking,
@@ -132,18 +141,20 @@ async function waitFor(
   let taken: Buffer | undefined;
   try {
     while (ended === undefined) {
-      // Made before the try: a call that comes meanwhile counts.
+      // Created before the attempt, so that a wakeup during the attempt is not lost.
       next = new Deferred();
       const first = callingKey;
       callingKey = undefined;
       const calledFor = wasCalled && first !== undefined ? command.keysOf(args)[first] : undefined;
       const reply = await tryFrom(call, command, args, first);
       if (reply !== undefined && !isNothing(reply)) {
-        // A call that has come since the try began, or is on its way, is for another element.
+        // Only the wakeup that triggered this attempt is consumed. Any later or in-flight wakeup is
+        // for another element.
         if (calledFor && command.takenFrom?.(reply, args)?.equals(calledFor)) taken = calledFor;
         return reply;
       }
-      // Of several keys each has been tried by itself, so nothing is left that others could get.
+      // In a multi-key request each key has been tried individually, so nothing is left for other
+      // clients to pop.
       if (reply !== undefined || command.keysOf(args).length > 1) wait.goOn(wasCalled);
       else if (wasCalled) wait.standAside();
       wasCalled = false;
@@ -162,7 +173,7 @@ async function waitFor(
 }
 
 /**
- * A pop begins with the key that has called it: what the others have got meanwhile may be for
+ * A pop first tries the key that woke it, because new elements in the other keys may be meant for
  * clients that have waited longer.
  */
 function tryFrom(
@@ -179,7 +190,7 @@ function tryFrom(
   );
 }
 
-/** undefined: it has failed, and may not the next time. */
+/** Returns undefined if the attempt failed with a transient error. */
 async function tryAgain(
   call: Call,
   command: Blocking,
@@ -202,10 +213,15 @@ async function tryAgain(
   }
 }
 
-/** Errors of a try whose keys are no longer what they were when the client began to wait. */
+/**
+ * Errors that mean a key was replaced, or its consumer group deleted, while the client was blocked.
+ */
 const ofOtherKeys: ReadonlySet<ErrorCode> = new Set(['wrong-type', 'no-group']);
 
-/** One key cannot be had, or holds something else by now. It must not hide what others have. */
+/**
+ * Tries each key separately, so that a key that is unavailable or has changed type does not hide
+ * data in the other keys.
+ */
 async function tryEach(
   call: Call,
   command: Blocking,
@@ -220,7 +236,7 @@ async function tryEach(
     } catch (error) {
       if (hasCode(error, 'wrong-type')) continue;
       if (!isPassing(call, command, error)) throw error;
-      // An element may have been taken.
+      // Stop here, because an element may already have been popped.
       if (hasCode(error, 'uncertain')) return undefined;
       hasFailed = true;
     }
@@ -228,14 +244,20 @@ async function tryEach(
   return hasFailed ? undefined : null;
 }
 
-/** The owner of the key cannot be reached, or has not answered. */
+/**
+ * True if the key's owners are unavailable, or if the outcome is uncertain but any popped element
+ * will be requeued.
+ */
 function isPassing({ ports }: Call, { comesBack }: Blocking, error: unknown): boolean {
   if (hasCode(error, 'uncertain'))
     return comesBack === true && ports.cluster.members.allCan('parcels');
   return isUnavailable(error);
 }
 
-/** By the monotonic clock; 0: never. Returns what takes it back. */
+/**
+ * Calls `run` at the monotonic time `atMs`, or never if that is 0. Returns a function that cancels
+ * the timer.
+ */
 function atInstant({ ports }: Pick<Call, 'ports'>, atMs: number, run: () => void): () => void {
   if (atMs === 0) return () => undefined;
   const { timers, clock } = ports.system;
@@ -249,21 +271,24 @@ function atInstant({ ports }: Pick<Call, 'ports'>, atMs: number, run: () => void
   return () => cancel();
 }
 
-/** Seconds with a fraction, as the blocking commands take them, in ms. */
+/** Parses a timeout in fractional seconds and returns it in milliseconds. */
 function blockingTimeout(argument: Buffer): number {
   const seconds = double(argument, 'ERR timeout is not a float or out of range');
   const timeoutMs = Math.ceil(seconds * 1000);
-  // What 64 bits cannot hold counts as negative.
+  // A value that overflows a signed 64-bit integer is reported as negative.
   if (timeoutMs < 0 || timeoutMs >= 2 ** 63) throw new RedisError('ERR timeout is negative');
   return timeoutMs;
 }
 
-/** The timeout of `name ... timeout`. */
+/** Parses the request's last argument as a blocking timeout and returns it in milliseconds. */
 export function timeoutAtEnd(args: readonly Buffer[]): number {
   return blockingTimeout(argument(args, args.length - 1));
 }
 
-/** What commands have in common that pop from the first of several keys and answer its name. */
+/**
+ * Properties shared by commands that pop from the first non-empty key and include its name in the
+ * reply.
+ */
 const pops = {
   nothing: nullArray,
   takenFrom: (reply: Reply): Buffer | undefined => {
@@ -273,7 +298,10 @@ const pops = {
   comesBack: true,
 } as const;
 
-/** `name key [key ...] timeout`: BLPOP and its like. `line`: see `Blocking`. */
+/**
+ * Creates the handler for a command of the form `name key [key ...] timeout`, such as BLPOP.
+ * `queue` names its wait queue.
+ */
 export function popsFromKeys(
   line: string,
   pop: (call: Call, keys: readonly Buffer[]) => Reply,
@@ -294,7 +322,10 @@ export function popsFromKeys(
   });
 }
 
-/** `name timeout numkeys key [key ...] ...`: BLMPOP and its like. */
+/**
+ * Creates the handler for a command of the form `name timeout numkeys key [key ...] ...`, such as
+ * BLMPOP.
+ */
 export function popsFromCountedKeys(line: string, pop: Handler): Handler {
   const keysOf = (args: readonly Buffer[]): readonly Buffer[] => countedKeys(args, 2);
   const alone = aloneOfCounted(2);

@@ -1,6 +1,7 @@
 /**
- * What the commands on hashes, sets, sorted sets, lists and streams share. Each is a unit of work:
- * it sees the elements of its key in memory and answers in one turn.
+ * Helpers shared by the hash, set, sorted set, list and stream commands. Each command runs as a
+ * transaction: it operates on its key's elements in memory and computes its reply within one
+ * event-loop tick.
  */
 import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -20,18 +21,21 @@ import { asUnit, onlyAsUnit, unitOf } from '../transactions/together.ts';
 import { type Fill, fillNow, mayFill } from './filling.ts';
 import { mapPaced } from './pacing.ts';
 
-/** A command on the elements of its first key; `args` are as in any handler. */
+/** A command handler that also receives the elements of the command's first key. */
 export type OnElements = (elements: KeyElements, call: Call, args: readonly Buffer[]) => Reply;
 
-/** A command that only reads. */
+/** Creates the handler for a read-only command on one collection. */
 export function reads(kind: ElementKind, run: OnElements): Handler {
   return together(firstKey, reading(kind, run));
 }
 
-/** The part of a command's row that `byName` makes. */
+/** The fields of a command table entry that `pointAccess` provides. */
 type ByName = Required<Pick<Command, 'looksUp' | 'handler'>>;
 
-/** A command that gets and sets the elements that it names, and asks for nothing else. */
+/**
+ * Defines a command that gets or sets elements only by name, so it can run without loading the
+ * whole collection.
+ */
 export function byName(looksUp: LookUp, run: Handler): ByName {
   return { looksUp, handler: onceAllCan(onlyAsUnit(run, firstKey, looksUp)) };
 }
@@ -40,7 +44,7 @@ export function readsByName(kind: ElementKind, run: OnElements): ByName {
   return byName('reads', reading(kind, run));
 }
 
-/** `check`: as in `checked`. */
+/** `check` validates the arguments before the key is accessed. */
 export function writesByName(kind: ElementKind, run: OnElements, check?: Check): ByName {
   const { looksUp, handler } = byName('writes', writing(kind, run));
   return { looksUp, handler: check === undefined ? handler : checked(check, handler) };
@@ -60,7 +64,7 @@ function writing(kind: ElementKind, run: OnElements): Handler {
 
 type Check = (args: readonly Buffer[]) => void;
 
-/** A command whose arguments are refused before its key is looked at. */
+/** Wraps a handler so that invalid arguments are rejected before the key is accessed. */
 export function checked(check: Check, handler: Handler): Handler {
   return (call, args) => {
     check(args);
@@ -68,14 +72,17 @@ export function checked(check: Check, handler: Handler): Handler {
   };
 }
 
-/** As `reads` and `writes`, for a command whose grammar is checked before its key is looked at. */
+/**
+ * Like `collectionReader` and `collectionWriter`, but `run` opens the collection itself, so it can
+ * report syntax errors first.
+ */
 export function onFirstKey(run: Handler): Handler {
   return together(firstKey, run);
 }
 
 /**
- * A command on the elements of several keys, which `keysOf` names. `apart`: what happens where no
- * node owns all of them.
+ * Creates a handler that runs atomically on the collections that `keysOf` returns. `crossShard` is
+ * used instead if no single node owns all the keys.
  */
 export function together(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
@@ -85,7 +92,7 @@ export function together(
   return onceAllCan(apart === undefined ? onlyAsUnit(run, keysOf) : asUnit(run, keysOf, apart));
 }
 
-/** Refuses while a member of the ring is too old to know of elements. */
+/** Wraps a handler so that it fails while any ring member runs a release without collections. */
 function onceAllCan(handler: Handler): Handler {
   return (call, args) => {
     const { severalMembers, members } = call.ports.cluster;
@@ -96,25 +103,28 @@ function onceAllCan(handler: Handler): Handler {
   };
 }
 
-/** The elements of a key that holds this kind of them, or nothing. Else it throws. */
+/**
+ * Returns the key's elements, which are empty if the key is missing. Throws WRONGTYPE if the key
+ * holds another type.
+ */
 export function elementsAt(call: Call, key: Buffer, kind: ElementKind): KeyElements {
   return unitOf(call).elements(call.session.db, key, kind);
 }
 
-/** As `elementsAt`, for a command that may change them, which WAIT counts as a write. */
+/** Like `elementsAt`, but also records a write for WAIT. */
 export function elementsToChange(call: Call, key: Buffer, kind: ElementKind): KeyElements {
   noteWrite(call, call.session.db, key);
   return elementsAt(call, key, kind);
 }
 
-/** As `elementsAt`, for a command that only reads: a missing key counts as a miss. */
+/** Like `elementsAt`, but also counts a keyspace hit or miss. */
 export function elementsToRead(call: Call, key: Buffer, kind: ElementKind): KeyElements {
   const elements = elementsAt(call, key, kind);
   countLook(call, key, elements.isThere);
   return elements;
 }
 
-/** Counts a look at a key, and tells of it if it was in vain. */
+/** Counts a keyspace hit or miss. A miss also publishes a `keymiss` notification. */
 export function countLook(call: Call, key: Buffer, isThere: boolean): void {
   if (isThere) call.statistics.hit();
   else {
@@ -123,29 +133,41 @@ export function countLook(call: Call, key: Buffer, isThere: boolean): void {
   }
 }
 
-/** The elements that a key has, whatever their kind; undefined: it holds a string, or nothing. */
+/**
+ * Returns the elements of a collection of any type, or undefined if the key is missing or holds a
+ * string.
+ */
 export function anyElementsOf(call: Call, key: Buffer): KeyElements | undefined {
   return unitOf(call).anyElements(call.session.db, key);
 }
 
-/** Tells of a change; a key that has lost its last element is gone. */
+/**
+ * Publishes the keyspace event for a change, plus `new` if it created the key and `del` if it
+ * removed the last element.
+ */
 export function changed(call: Call, key: Buffer, event: KeyEvent, elements: KeyElements): void {
   if (!call.notifier.isOn) return;
   const events = elements.isThere ? [event] : [event, keyEvents.del];
   tell(call, key, elements.takeNews() ? [keyEvents.new, ...events] : events);
 }
 
-/** The most elements that a command copies with a record for each: others wait for seconds. */
+/**
+ * Maximum number of elements that a command may copy as individual records. A larger copy would
+ * block other clients for seconds.
+ */
 export const copiedMax = 100_000;
-/** The same in crates (filling.ts), which go to each owner in one message. */
+/**
+ * Maximum number of elements that a command may copy as snapshot chunks (filling.ts), which are
+ * sent to each owner in a single message.
+ */
 export const cratedMax = 2_000_000;
 const cratedBytesMax = 256 * 1024 * 1024;
 
 export function checkCopied(elements: number, most: number = copiedMax): void {
   if (elements <= most) return;
   throw new RedisError(
-    `ERR at most ${most} elements can be copied at once, because all other clients wait; ` +
-      `these are ${elements}`,
+    `ERR at most ${most} elements can be copied at once, because copying blocks other ` +
+      `clients; this command would copy ${elements}`,
   );
 }
 
@@ -159,28 +181,28 @@ function checkStored({ ports }: Call, elements: Pairs): void {
   checkCopied(length, fits ? cratedMax : copiedMax);
 }
 
-/** Puts elements in the place of none. */
+/** Inserts the elements into `target`, which must be empty. */
 function putAll(call: Call, to: Key, target: KeyElements, elements: Pairs): void {
   if (mayFill(call.ports, elements.length)) fillNow(unitOf(call), to, target, elements);
   else for (const [name, value] of elements) target.set(name, value);
 }
 
-/** Copies elements in this turn, in the place of none. */
+/** Synchronously copies the elements into `target`, which must be empty. */
 export function copyNow(call: Call, to: Key, target: KeyElements, source: Iterable<Element>): void {
   const elements = mapPaced(call, source, ({ name, value }) => [name, value] as const);
   checkStored(call, elements);
   putAll(call, to, target, elements);
 }
 
-/** What the STORE forms do with their result. */
+/** Stores the result of a command such as SUNIONSTORE, after checking the size limit. */
 export const storeElements: typeof replaceElements = (call, key, kind, elements, event) => {
   checkStored(call, elements);
   return replaceElements(call, key, kind, elements, event);
 };
 
 /**
- * Puts these elements in the place of whatever the key holds; without any the key is gone. Answers
- * how many there are.
+ * Replaces the key's value with the given elements, or deletes the key if there are none. Returns
+ * the number of elements.
  */
 export function replaceElements(
   call: Call,
@@ -195,7 +217,10 @@ export function replaceElements(
   });
 }
 
-/** The same for elements that have been stored ahead, and anew if the key was written since. */
+/**
+ * Like `replaceElements`, for a snapshot whose chunks are already stored. If the key was written
+ * after the snapshot was started, the elements are stored again.
+ */
 export function replaceByFill(
   call: Call,
   key: Buffer,
@@ -208,7 +233,7 @@ export function replaceByFill(
   });
 }
 
-/** `put` answers how many elements there are. */
+/** `put` inserts the new elements and returns their count. */
 function replaceBy(
   call: Call,
   key: Buffer,
@@ -229,12 +254,12 @@ function tell(call: Call, key: Buffer, events: readonly KeyEvent[]): void {
   if (call.notifier.isOn) notify(call, call.session.db, own(key), events);
 }
 
-/** The arguments as names of elements. */
+/** Converts the arguments from index `at` onwards to element names. */
 export function namesFrom(args: readonly Buffer[], at: number): readonly string[] {
   return args.slice(at).map(mapKey);
 }
 
-/** A name or value as a reply. */
+/** Converts an element's name or value to a bulk reply, and undefined to a null reply. */
 export function bulkOf(text: string | undefined): Bulk | null {
   return text === undefined ? null : new Bulk(text);
 }
@@ -243,7 +268,6 @@ export function bulksOf(texts: readonly string[]): readonly Bulk[] {
   return texts.map((text) => new Bulk(text));
 }
 
-/** The names of elements as a reply. */
 export function bulksOfNames(elements: readonly Element[]): readonly Bulk[] {
   return elements.map(({ name }) => new Bulk(name));
 }
@@ -251,9 +275,10 @@ export function bulksOfNames(elements: readonly Element[]): readonly Bulk[] {
 const pageDefault = 10;
 
 /**
- * HSCAN, SSCAN and ZSCAN. The cursor is a hash: elements are shown by the hashes of their names, so
- * one that is there throughout is shown whatever comes and goes. `short`: all of them, if Redis
- * would show them in one page.
+ * Creates the handler for HSCAN, SSCAN or ZSCAN. Elements are returned in the order of their name
+ * hashes and the cursor is a hash, so an element that exists throughout the scan is returned
+ * despite concurrent changes. `singlePage` returns all elements if the collection is small enough
+ * that Redis would return it in one page.
  */
 export function scans(
   kind: ElementKind,

@@ -1,6 +1,7 @@
 /**
- * Collections that are made as a whole, however large. Their crates (storage/records/fills.ts) are stored
- * ahead, while others are served; then one small write puts them in the place of what the key held.
+ * Writes a whole collection of any size as a base snapshot. The chunks (storage/records/fills.ts)
+ * are stored first, without blocking other clients. One small write then replaces the key's
+ * previous value with the snapshot.
  */
 
 import { inTurns } from '../../base/runtime/in-turns.ts';
@@ -14,18 +15,21 @@ import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Call } from '../core/command.ts';
 import type { Ports } from '../core/ports.ts';
 
-/** Crates that go to the owners of the key in one message. */
+/** Number of chunks sent to the key's owners in one message. */
 const cratesAtOnce = 4;
 
-/** Fewer elements get a record each. */
+/** Collections up to this size are stored as one record per element. */
 const fewMax = 1000;
 
-/** Whether so many elements are stored in crates: all members have to know them. */
+/**
+ * True if `count` elements are enough for a chunked snapshot and all ring members support the
+ * format.
+ */
 export function mayFill({ cluster }: Ports, count: number): boolean {
   return count > fewMax && (!cluster.severalMembers || cluster.members.allCan('crates'));
 }
 
-/** Puts elements in the place of none, in this turn. */
+/** Synchronously writes the elements as a snapshot into `target`, which must be empty. */
 export function fillNow(
   unit: Unit,
   { db, key }: Key,
@@ -37,18 +41,21 @@ export function fillNow(
   const fill = target.newFill();
   unit.store(db, key, { fill, first: 0, crates: destination.crates.take() });
   if (target.fill(fill, destination.into)) return;
-  // A clock that was ahead has flushed the database: as hidden as they are.
+  // A node with a fast clock has flushed the database, which hides the snapshot. Fall back to
+  // individual records, although the flush hides them too.
   for (const [name, value] of elements) target.set(name, value);
 }
 
-/** Elements whose crates are stored. */
+/** A snapshot whose chunks are stored but not yet attached to the key. */
 export interface Fill {
   readonly kind: ElementKind;
   readonly dot: Dot;
   readonly elements: Elements;
 }
 
-/** Stores elements for a key, while others are served. */
+/**
+ * Stores the elements as snapshot chunks for a key, yielding to other clients between time slices.
+ */
 export async function fillAhead(
   call: Call,
   to: Key,
@@ -61,7 +68,7 @@ export async function fillAhead(
   return { kind: target.kind, dot, elements: destination.into };
 }
 
-/** Does all steps, and stores the crates that they make. */
+/** Runs `steps` to completion in time slices and stores the chunks that they add to `writer`. */
 export async function storeAhead(
   { ports, session }: Call,
   { db, key }: Key,

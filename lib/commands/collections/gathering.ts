@@ -1,7 +1,8 @@
 /**
- * Fetches the sources of SINTER, ZDIFF and their like from their owners, where no node owns them
- * all. An intersection has only members of its smallest source, and a difference only those of its
- * first: a much larger source is asked for these, and is not sent whole.
+ * Fetches the source keys of SINTER, ZDIFF and similar commands from their owners when no single
+ * node owns them all. An intersection is a subset of its smallest source, and a difference is a
+ * subset of its first. Much larger sources are therefore probed for those candidates instead of
+ * being transferred in full.
  */
 import { assert } from '../../base/assert.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
@@ -22,25 +23,27 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import type { Call } from '../core/command.ts';
 import { onlyAsUnit } from '../transactions/together.ts';
 
-/** What is asked of a set or a sorted set that is only read, wherever its members come from. */
+/** A read-only view of a set or sorted set, either local or fetched from another node. */
 export type Members = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
 
 export type Algebra = 'union' | 'inter' | 'diff';
 
-/** What the sources may be; a sorted set is fetched with its scores. */
+/** The types allowed for source keys. Sorted sets are fetched with their scores. */
 export type Sources = 'sets' | 'sets or sorted sets';
 
-/** From this ratio of sizes on a source is asked, not fetched. */
+/**
+ * A source more than this many times larger than the candidate set is probed instead of fetched.
+ */
 const largerBy = 4;
-/** Members that are asked for at a time. */
+/** Maximum number of members probed in one request. */
 const pageMax = 1000;
-/** More would wait at their owners for longer than a request may. */
+/** With more concurrent fetches, requests would time out while queued at the owners. */
 const sourcesAtOnce = 100;
 
 interface Source {
   readonly key: Buffer;
   readonly size: number;
-  /** The command that tells of some of its members. */
+  /** The command that looks up specific members in this source. */
   readonly asks: 'smismember' | 'zmscore';
 }
 
@@ -53,7 +56,7 @@ export async function gathered(
   if (algebra === 'union') return ofEach(keys, (key) => whole(call, key, kinds));
   const sources = await ofEach(keys, (key) => measured(call, key, kinds));
   const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
-  assert(leader !== undefined, 'there is a source');
+  assert(leader !== undefined, 'at least one source key is required');
   const fetch = ({ key, size }: Source) => (size === 0 ? new Elements() : whole(call, key, kinds));
   const leading = await fetch(leader);
   return ofEach(sources, (source) => {
@@ -95,7 +98,10 @@ async function whole(call: Call, key: Buffer, kinds: Sources): Promise<Members> 
   return members;
 }
 
-/** The members of a source that are among these. It keeps its size: sums go by that order. */
+/**
+ * Returns the candidates that are members of the source. The result reports the source's full size,
+ * because scores are summed in order of source size.
+ */
 async function among(call: Call, { key, size, asks }: Source, leading: Members): Promise<Members> {
   const found = new Elements();
   const names = Array.from(leading, ({ name }) => name);
@@ -116,33 +122,42 @@ async function among(call: Call, { key, size, asks }: Source, leading: Members):
   };
 }
 
-/** Runs a command on one key at an owner of it, and is refused if there is none. */
+/** Runs a single-key command on one of the key's owners. Fails if no owner is reachable. */
 async function ask(call: Call, name: string, key: Buffer, words = [key]): Promise<Reply> {
   const handler = call.ownNames.named(name)?.row.handler;
-  assert(handler !== undefined, `the table has ${name}`);
+  assert(handler !== undefined, `the command table must contain ${name}`);
   return await onlyAsUnit(handler, () => [key])(call, [Buffer.from(name), ...words]);
 }
 
-/** A member in an answer, which may come from another node. */
+/**
+ * Extracts a member name from a reply, which is a `Bulk` if local and a `Buffer` if it came from a
+ * peer.
+ */
 function textOf(name: Reply): string {
   return name instanceof Bulk ? name.text : mapKey(name as Buffer);
 }
 
-/** The value of a member by its score, or by the answer of SISMEMBER; undefined: it is none. */
+/**
+ * Converts one item of a ZMSCORE or SMISMEMBER reply to an element value. Returns undefined for a
+ * non-member.
+ */
 function valueIn(answer: Reply | undefined): string | undefined {
   if (answer instanceof DoubleReply) return valueOfScore(answer.value);
   return answer === 1 ? '' : undefined;
 }
 
-// The difference of sets, for SDIFF and ZDIFF.
+// Set difference, for SDIFF and ZDIFF.
 
-/** From this ratio of sizes on it is quicker to list a set than to ask it for each member. */
+/**
+ * If a set is this many times smaller than the first set, iterating over it is faster than probing
+ * it for each member.
+ */
 const smallerBy = 4;
 
-/** The members of the first set that are in no other. */
+/** Yields the members of the first set that are in none of the others. */
 export function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
   if (first === undefined) return;
-  // Much smaller ones are asked as one: many of them must not cost the size of the first each.
+  // Merge the small sets, so that they do not each cost one lookup per member of the first set.
   const larger = others.filter(({ size }) => size * smallerBy >= first.size);
   const ofSmaller = new Elements();
   for (const set of others) {

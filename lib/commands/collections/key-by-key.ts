@@ -1,7 +1,7 @@
 /**
- * Commands on several keys of which no node owns all, as in a ring of five: they run for one key
- * after another, each at an owner of it. What they answer is not of one moment, and other clients
- * may come between.
+ * Runs multi-key collection commands when no single node owns all the keys, which can happen in a
+ * ring with more than N nodes. Keys are processed one at a time, each on one of its owners. The
+ * command is not atomic: other clients' writes may interleave.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
@@ -18,14 +18,14 @@ import { checkCopied, storeElements, together } from './elements.ts';
 
 type Keys = (args: readonly Buffer[]) => readonly Buffer[];
 
-/** The same request for one of its keys, by the place of that key among them. */
+/** Rewrites a multi-key request to use only the key at index `at` among its keys. */
 export type Alone = (args: readonly Buffer[], at: number) => readonly Buffer[];
 
 export function isNothing(reply: Reply): boolean {
   return reply === null || reply instanceof NullArray;
 }
 
-/** Pops from the first of several keys that has something. */
+/** Creates a handler that pops from the first non-empty key. */
 export function popsFromFirst(keysOf: Keys, pop: Handler, alone: Alone): Handler {
   const popsFromOne = together(keysOf, pop);
   return together(keysOf, pop, async (call, args) => {
@@ -37,7 +37,9 @@ export function popsFromFirst(keysOf: Keys, pop: Handler, alone: Alone): Handler
   });
 }
 
-/** For requests of the form `... numkeys key [key ...] ...` that have been checked. */
+/**
+ * Returns a `SingleKeyRewriter` for validated requests of the form `... numkeys key [key ...] ...`.
+ */
 export function aloneOfCounted(countAt: number): Alone {
   return (args, at) => [
     ...args.slice(0, countAt),
@@ -47,7 +49,7 @@ export function aloneOfCounted(countAt: number): Alone {
   ];
 }
 
-/** The result of a STORE form: its name, and each element with its value. */
+/** The result of a command such as SUNIONSTORE, with the keyspace event to publish. */
 export interface Made {
   readonly kind: 'set' | 'sortedSet';
   readonly elements: readonly (readonly [name: string, value: string])[];
@@ -55,8 +57,9 @@ export interface Made {
 }
 
 /**
- * `STORE target source ...`: what `gather` makes of the sources is stored at an owner of the
- * target. If that is a source as well it is refused: a write to it in between would be lost.
+ * Creates the cross-shard handler for `STORE target source ...`. `gather` computes the result,
+ * which is then stored on an owner of the target. The command is rejected if the target is also a
+ * source, because a concurrent write to it would be lost.
  */
 export function storesGathered(
   keysOf: Keys,
@@ -77,7 +80,7 @@ export function storesGathered(
   };
 }
 
-/** Has a peer do it, in one transaction. */
+/** Replaces the key by forwarding DEL and SADD or ZADD to a peer as one transaction. */
 async function replaceAt(
   call: Call,
   peer: PeerRef,

@@ -1,13 +1,13 @@
 /**
- * Loops of a command over very many elements. Their steps are signs of life (`HealthPort.goesOn`), so
- * that the other members of a ring do not take this node for down.
+ * Loop helpers for commands on very large collections. They send heartbeats (`HealthPort.goesOn`)
+ * while they run, so that other ring members do not mark this node as down.
  */
 import { longMin } from '../../base/long-turns.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { Ranked } from '../../model/collections/ranked.ts';
 import type { Call } from '../core/command.ts';
 
-/** As `Array.from`. */
+/** Like `Array.from`, but sends heartbeats during long loops. */
 export function mapPaced<T, U>({ ports }: Call, items: Iterable<T>, make: (item: T) => U): U[] {
   const made: U[] = [];
   for (const item of items) if (made.push(make(item)) >= longMin) ports.health.goesOn();
@@ -18,7 +18,7 @@ export function listPaced<T>(call: Call, items: Iterable<T>): T[] {
   return mapPaced(call, items, (item) => item);
 }
 
-/** As `Ranked.slice`. */
+/** Like `Ranked.slice`, but sends heartbeats for large ranges. */
 export function slicePaced(
   call: Call,
   ranked: Ranked,
@@ -29,10 +29,13 @@ export function slicePaced(
   return listPaced(call, ranked.range(from, to, reverse));
 }
 
-/** A comparison is far shorter than a step. */
+/**
+ * A comparison is much cheaper than a typical loop iteration, so sorts call the heartbeat hook less
+ * often.
+ */
 const comparisonsPerStep = 64;
 
-/** As `toSorted`. */
+/** Like `toSorted`, but sends heartbeats while sorting large arrays. */
 export function sortedPaced<T>(
   { ports }: Call,
   items: readonly T[],

@@ -1,4 +1,4 @@
-/** Random elements of a collection, each equally likely (HRANDFIELD, SRANDMEMBER, SPOP, ...). */
+/** Uniform random sampling of a collection's elements (HRANDFIELD, SRANDMEMBER, SPOP, ...). */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { int64Max, int64Min } from '../../model/strings/integers.ts';
@@ -8,14 +8,17 @@ import { type Call, drawn } from '../core/command.ts';
 import { argument, clampedInteger, integer64, isWord } from '../protocol/arguments.ts';
 import { listPaced } from './pacing.ts';
 
-/** Elements of one answer that may repeat: with their scores they take some 400 MB. */
+/**
+ * Maximum number of elements sampled with replacement. With scores, a reply this large takes about
+ * 400 MB.
+ */
 const picksMax = 2_000_000;
 
 const notWithin = `ERR value is out of range, value must between -${int64Max} and ${int64Max}`;
 
 /**
- * Checks `key [count [word]]` as Redis does. With the word (WITHVALUES, WITHSCORES) each element is
- * two items of the reply, so half as many can be asked for.
+ * Validates `key [count [word]]` as Redis does. With `word` (WITHVALUES or WITHSCORES) each element
+ * takes two reply items, so the maximum count is halved.
  */
 export function checkPick(args: readonly Buffer[], word?: string): void {
   if (args.length === 2) return;
@@ -30,26 +33,31 @@ export function checkPick(args: readonly Buffer[], word?: string): void {
   }
 }
 
-/** A command that picks from its first key. */
+/** A request to sample elements from the command's first key. */
 interface Picking {
   readonly call: Call;
   readonly args: readonly Buffer[];
   readonly elements: KeyElements;
 }
 
-/** As many as the argument behind the key says; below 0: each is drawn from all. */
+/**
+ * Samples as many elements as the command's count argument specifies. A negative count allows
+ * duplicates.
+ */
 export function pick(picking: Picking): readonly Element[] {
   const count = clampedInteger(argument(picking.args, 2));
   return count < 0 ? pickRepeating(picking, -count) : pickDistinct(picking, count);
 }
 
-/** `count` elements, some perhaps several times. */
+/** Returns `count` random elements, possibly with duplicates. */
 export function pickRepeating(picking: Picking, count: number): readonly Element[] {
   const { call, elements } = picking;
   const { random } = call.ports.system;
   if (elements.size === 0) return [];
   if (count > picksMax) {
-    throw new RedisError(`ERR value is out of range, at most ${picksMax} can be had at once`);
+    throw new RedisError(
+      `ERR value is out of range, at most ${picksMax} elements can be returned at once`,
+    );
   }
   return picked(picking, count, () => {
     if (count <= elements.size) {
@@ -61,7 +69,7 @@ export function pickRepeating(picking: Picking, count: number): readonly Element
   });
 }
 
-/** `count` different elements, or all there are. */
+/** Returns `count` distinct random elements, or the whole collection if it has fewer. */
 export function pickDistinct(picking: Picking, count: number): readonly Element[] {
   const { call, elements } = picking;
   if (count >= elements.size) return [...elements];

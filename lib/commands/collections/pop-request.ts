@@ -1,4 +1,4 @@
-/** What LMPOP, ZMPOP and their blocking forms ask for. */
+/** Argument parsing for LMPOP, ZMPOP and their blocking variants. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { argument, integerWithin, isWord, Options } from '../protocol/arguments.ts';
 
@@ -8,7 +8,7 @@ export interface PopRequest<End extends string> {
   readonly count: number;
 }
 
-/** `numkeys key [key ...] <one of ends> [COUNT count]`, from the argument `countAt` on. */
+/** Parses `numkeys key [key ...] <one of ends> [COUNT count]`, starting at index `countAt`. */
 export function popRequest<End extends string>(
   args: readonly Buffer[],
   countAt: number,

@@ -1,6 +1,6 @@
 /**
- * CLIENT: what a connection may say of itself and ask of the node. Texts and order of the checks as
- * in Redis 7; `client-list.ts` has what concerns the other connections.
+ * The CLIENT command. Error messages and the order of validation match Redis 7. LIST, INFO and KILL
+ * are implemented in `client-list.ts`.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { ErrorReply, noReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
@@ -12,7 +12,10 @@ import { info, kill, list } from './client-list.ts';
 import { caching, redirection, tracking, trackingInfo } from './client-tracking.ts';
 import { atAllMembers, sum } from './clients-of-ring.ts';
 
-/** The text of a name that a client gives itself: printable ASCII without spaces. */
+/**
+ * Validates and decodes a client name or library attribute, which must be printable ASCII without
+ * spaces.
+ */
 export function checkClientText(argument: Buffer, what: string): string {
   if (argument.every((byte) => byte >= 0x21 && byte <= 0x7e)) return argument.toString('latin1');
   throw new RedisError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
@@ -58,7 +61,7 @@ function pause(call: Call, args: readonly Buffer[]): Reply {
   return ok;
 }
 
-/** A timer holds no more; 24 days. */
+/** The longest delay that a timer supports, about 24 days. */
 const pauseMsMax = 2 ** 31 - 1;
 
 function unblock({ ports }: Call, args: readonly Buffer[]): Reply {

@@ -1,4 +1,4 @@
-/** CLIENT LIST, INFO and KILL: connections, shown and ended. */
+/** CLIENT LIST, CLIENT INFO and CLIENT KILL. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
@@ -10,7 +10,7 @@ import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
 import { atAllMembers, sum } from './clients-of-ring.ts';
 
-/** The other types exist and are empty. */
+/** All Redis client types are accepted, but only `normal` and `pubsub` ever match a connection. */
 const clientTypes: readonly string[] = ['normal', 'slave', 'replica', 'pubsub', 'master'];
 
 function ofType(argument: Buffer): Filter {
@@ -70,7 +70,10 @@ const killFilters: { readonly [option: string]: (value: Buffer, ports: Ports) =>
   },
 };
 
-/** CLIENT KILL ip:port may end its own connection; CLIENT KILL filter ... skips it unless told. */
+/**
+ * `CLIENT KILL ip:port` can close the caller's own connection. The filter form skips the caller
+ * unless `SKIPME no` is given.
+ */
 export const kill: Handler = (call, args) => {
   if (args.length > 3) return killFiltered(call, args);
   const filtered = [...args.slice(0, 2), addr, ...args.slice(2), ...skipNone];

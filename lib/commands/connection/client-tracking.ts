@@ -1,6 +1,6 @@
 /**
- * CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR: a client says that it keeps what it reads.
- * Texts and order of the checks as in Redis 7.
+ * Client-side caching commands: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR. Error messages
+ * and the order of validation match Redis 7.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -57,7 +57,10 @@ const switches = (what: string): RedisError =>
       're-enabling it with a different mode.',
   );
 
-/** Refuses options that contradict each other, or what is on already. */
+/**
+ * Returns the requested tracking mode. Throws if the options conflict with each other or with the
+ * active mode.
+ */
 function modeOf(wanted: Wanted, before: Caching | undefined): CachingMode {
   const { bcast, optin, optout, prefixes } = wanted;
   if (!bcast && prefixes.length > 0) {
@@ -78,7 +81,7 @@ function modeOf(wanted: Wanted, before: Caching | undefined): CachingMode {
   return optin ? 'optin' : optout ? 'optout' : 'default';
 }
 
-/** The prefixes of before and the new ones, in the order of their bytes. */
+/** Returns the existing and new prefixes in byte order. Throws if a new prefix overlaps another. */
 function joined(prefixes: readonly Buffer[], before: readonly Buffer[]): readonly Buffer[] {
   for (const [index, prefix] of prefixes.entries()) {
     refuseOverlap(prefix, before, 'an existing prefix');
@@ -98,7 +101,7 @@ function refuseOverlap(prefix: Buffer, others: readonly Buffer[], which: string)
   }
 }
 
-/** With the empty prefix, which all keys have. */
+/** Adds the empty prefix, which matches every key. */
 function withEveryKey(before: readonly Buffer[]): readonly Buffer[] {
   return [Buffer.alloc(0), ...before.filter(({ length }) => length > 0)];
 }
@@ -112,7 +115,7 @@ export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
     return ok;
   }
   if (!isWord(args[2], 'on')) throw new RedisError(syntaxError);
-  // Members of the first release do not tell what they change.
+  // Members that run release 5394cea do not send invalidations for their writes.
   ports.cluster.members.requireAll('collections', 'CLIENT TRACKING');
   const before = session.caching;
   const mode = modeOf(wanted, before);

@@ -1,7 +1,8 @@
 /**
- * CLIENT commands that concern other connections: those of all members, because to its clients a
- * ring is one Redis. Cluster clients ask each node themselves. Inside a transaction such a command
- * speaks of the clients of the node that runs it; that is how members ask each other.
+ * Runs CLIENT LIST, KILL and UNBLOCK on all members, because clients see the ring as a single Redis
+ * server. In cluster mode these commands are local, since cluster clients query each node
+ * themselves. They are also local inside a transaction, so members query each other by forwarding a
+ * one-command transaction.
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -13,7 +14,10 @@ import type { Ports } from '../core/ports.ts';
 import { encodeBatch } from '../forwarding/delegated.ts';
 import { isCluster } from '../settings/settings.ts';
 
-/** `whole`: makes one answer of those of all members, the first being that of this node. */
+/**
+ * Wraps a CLIENT handler to run on every live member. `combine` merges the replies, with this
+ * node's reply first.
+ */
 export function atAllMembers(
   handler: (call: Call, args: readonly Buffer[]) => Reply,
   whole: (replies: readonly Reply[]) => Reply,
@@ -39,7 +43,10 @@ export function atAllMembers(
   };
 }
 
-/** The reply of one member; none if it is away or does not know the command. */
+/**
+ * Returns the member's reply in an array, which is empty if the member is down or does not support
+ * the command.
+ */
 async function answerOf(ports: Ports, peer: string, body: Buffer): Promise<readonly Reply[]> {
   try {
     const reply: Later<Reply> = after(ports.cluster.delegate(peer, body), decodeReply);

@@ -1,6 +1,6 @@
 /**
- * Commands about the connection itself: user, protocol and database. Texts and order of the checks
- * as in Redis 7.
+ * Commands that manage a connection's user, protocol version and selected database. Error messages
+ * and the order of validation match Redis 7.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -35,7 +35,7 @@ const helloNeedsAuth =
 
 const notAProtocol = 'ERR Protocol version is not an integer or out of range';
 
-/** Lets the connection in as that user, or throws. */
+/** Authenticates the connection as the named user, or throws WRONGPASS. */
 function authenticate(
   call: Call,
   command: Buffer | undefined,
@@ -46,7 +46,7 @@ function authenticate(
   const user = ports.connections.users.authenticate(name, password);
   if (user === undefined) {
     noteWrongPassword(call, command, name);
-    ports.system.log.warning('a client gave a wrong password', { client: session.address });
+    ports.system.log.warning('client authentication failed', { client: session.address });
     throw new RedisError(wrongPassword);
   }
   session.user = user;
@@ -71,7 +71,8 @@ function protocolOf(argument: Buffer): 2 | 3 {
 }
 
 /**
- * HELLO [protover [AUTH user password] [SETNAME name]]: nothing changes unless all of it is right.
+ * HELLO [protover [AUTH user password] [SETNAME name]]. The session changes only if every option is
+ * valid.
  */
 function hello(call: Call, args: readonly Buffer[]): Reply {
   const { session, ports } = call;
@@ -104,7 +105,7 @@ function hello(call: Call, args: readonly Buffer[]): Reply {
   ]);
 }
 
-/** As in Redis, PING answers the error that other commands get. */
+/** As in Redis, PING returns the same error as other commands while the node cannot serve them. */
 function ping({ session, ports }: Call, args: readonly Buffer[]): Reply {
   if (args.length > 2) throw new RedisError(wrongArgumentCount('ping'));
   const outage = ports.health.outage();
@@ -125,7 +126,7 @@ function stopPushes({ session, ports, notifier, diagnostics }: Call): void {
   if (session.caching !== undefined) notifier.caches.end(client);
 }
 
-/** As if the client had connected anew; the reply comes even after CLIENT REPLY OFF. */
+/** Restores the state of a new connection. The reply is sent even after CLIENT REPLY OFF. */
 function reset(call: Call): Reply {
   const { session, ports } = call;
   leaveTransaction(session);

@@ -1,6 +1,7 @@
 /**
- * A client as CLIENT LIST shows it. The line keeps every name of Redis 7 in its order, because
- * clients read it with one long pattern. What this server does not measure is 0 there.
+ * Formats one line of CLIENT LIST. The line has every Redis 7 field in the same order, because some
+ * clients parse it with a single regular expression. Fields that this server does not measure are
+ * 0.
  */
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
@@ -50,8 +51,8 @@ export function clientLine(ports: Around, client: Client): string {
 }
 
 /**
- * Redis' letters: O in MONITOR, P subscribed, x in MULTI, b waiting in a command, t keeps what it
- * reads, R for a client that is gone, B by prefix, c to be closed, e not evicted, T not touching.
+ * Returns Redis' client flags: O monitor, P subscriber, x in MULTI, b blocked, t tracking enabled,
+ * R tracking redirect target is gone, B broadcast tracking, c closing, e no-evict, T no-touch.
  */
 function flagsOf({ clients }: ConnectionsPort, client: Client): string {
   const { session } = client;

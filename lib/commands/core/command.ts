@@ -1,8 +1,7 @@
 /**
- * The shape of a row of the command table. Everything that Redis says of a command (arity, flags,
- * where its keys are) is data here; COMMAND, the checks of the dispatcher, and docs/commands.md are
- * read from it. A handler parses its arguments, asks the coordinator, and returns a reply; it never
- * sees a socket.
+ * Types for the command table and its handlers. Command metadata (arity, flags, key positions) is
+ * declared as data, which drives COMMAND, the dispatcher's checks and docs/commands.md. A handler
+ * parses its arguments, calls the coordinator and returns a reply. It never touches a socket.
  */
 
 import type { Later } from '../../base/later.ts';
@@ -31,17 +30,21 @@ import type { QueuedRequest, Session } from '../session/session.ts';
 import type { Ports } from './ports.ts';
 
 /**
- * One command in the hands of its handler, and all that it may ask. Immutable, so it may be kept.
+ * The session and services available to a command handler. It is immutable, so a handler may retain
+ * it.
  */
 export interface Call {
   readonly session: Session;
-  /** Inside EXEC the one that holds the keys. */
+  /** Inside EXEC, this is the coordinator of the transaction that has locked the keys. */
   readonly coordinator: Coordinator;
   readonly ports: Ports;
   readonly statistics: Statistics;
-  /** As clients name them, and their scripts. */
+  /** Commands by the names that clients and scripts use, after `rename-command` is applied. */
   readonly commands: CommandIndex;
-  /** By their own names, whatever `rename-command` says: requests of nodes have no others. */
+  /**
+   * Commands by their original names, ignoring `rename-command`. Requests between nodes always use
+   * these names.
+   */
   readonly ownNames: CommandIndex;
   readonly pause: Pause;
   readonly editLines: EditScheduler;
@@ -49,25 +52,30 @@ export interface Call {
   readonly functions: FunctionCache;
   readonly notifier: Notifier;
   readonly diagnostics: Diagnostics;
-  /** Runs inside EXEC or a script: must not wait for other clients. */
+  /** True inside EXEC or a script, where a command must not block. */
   readonly batched: boolean;
-  /** The unit of work around it, whose `coordinator` answers in the turn. */
+  /** The enclosing transaction, if any. Its `coordinator` returns results synchronously. */
   readonly unit: Unit | undefined;
   /**
-   * Its keys are coordinated here, whichever node is their first owner by now: an EXEC around it
-   * holds them, or a peer has sent it for that. What was sent once is not sent on.
+   * True if the command must execute on this node even if the keys' coordinator has changed,
+   * because an enclosing EXEC has locked the keys or a peer forwarded the command here. A request
+   * is never forwarded twice.
    */
   readonly settledHere: boolean;
 }
 
-/** Wall clock, ms; the same throughout a unit of work. */
+/**
+ * Returns the wall-clock time in milliseconds. The time is frozen for the duration of a
+ * transaction.
+ */
 export function wallMsOf({ unit, ports }: Pick<Call, 'unit' | 'ports'>): number {
   return unit?.nowMs ?? ports.system.clock.wallMs();
 }
 
 /**
- * What comes of chance or of the clock. A script may name keys by it, and if it has to run again to
- * have those, it must get the same. See `Unit.keep`.
+ * Computes a random or time-dependent value that stays the same when a script is retried. A script
+ * may derive key names from the value, and a retry to lock those keys must arrive at the same
+ * names. See `Unit.keep`.
  */
 export function drawn<T>(
   { session, unit }: Pick<Call, 'session' | 'unit'>,
@@ -78,7 +86,10 @@ export function drawn<T>(
   return session.source === 'lua' && unit !== undefined ? unit.keep(kind, draw, holds) : draw();
 }
 
-/** `args[0]` is the name as the client wrote it. Arguments are borrowed: own() what is kept. */
+/**
+ * `args[0]` is the command name as the client spelled it. The arguments are borrowed: copy them
+ * with `own()` to keep them beyond the current tick.
+ */
 export type Handler = (call: Call, args: readonly Buffer[]) => Later<Reply>;
 
 /** Batches concurrent edits of one string; see `edit-lines.ts`. */
@@ -97,37 +108,37 @@ export function isExecutable(request: QueuedRequest): request is QueuedCommand {
 
 export interface Command extends CommandSpec {
   readonly subcommands?: readonly Command[];
-  /** A parent that only has subcommands has none. */
+  /** Omitted for container commands, which only have subcommands. */
   readonly handler?: Handler;
 }
 
-// The command table made ready for use: names found by their bytes, flags as booleans, counters
-// beside each row. A name is looked up once per request, so it is hashed where it lies, in any
-// case, and no string is made of it.
+// The runtime form of the command table, with precomputed flags and per-command counters. Every
+// request needs a name lookup, so names are hashed case-insensitively in the request buffer without
+// allocating a string.
 
-/** One row, or one subcommand of a row, and what it has done so far. */
+/** A command or subcommand, with its call statistics. */
 export class CommandEntry implements CommandMetadata {
   readonly row: Command;
-  /** What clients call it: the name of its row, unless `rename-command` says otherwise. */
+  /** The name that clients use, after `rename-command` is applied. */
   readonly name: string;
-  /** `get`, `client|list`. */
+  /** The original name including any parent command, such as `get` or `client|list`. */
   readonly fullName: string;
   readonly subcommands: NameTable;
   readonly counters = new CommandCounters();
   readonly writes: boolean;
-  /** It may add data, so it is refused when the disk is full. */
+  /** True if the command may add data and is therefore rejected when the disk is full. */
   readonly addsData: boolean;
-  /** It runs other commands, by a script or a function. */
+  /** True if the command runs a Lua script or function. */
   readonly isScript: boolean;
-  /** It writes, or is a script that may. */
+  /** True for write commands and for scripts that are not read-only. */
   readonly mayWrite: boolean;
-  /** CLIENT PAUSE WRITE holds it. */
+  /** True if CLIENT PAUSE WRITE delays the command. */
   readonly mayReplicate: boolean;
   readonly #onlyReads: boolean;
   readonly withoutAuth: boolean;
   readonly notInMulti: boolean;
   readonly notInScripts: boolean;
-  /** Clients call it, or its parent, by another name. */
+  /** True if `rename-command` applies to this command or its parent. */
   readonly isRenamed: boolean;
   readonly #path: NonNullable<Command['path']>;
   readonly #handler: Handler;
@@ -161,18 +172,21 @@ export class CommandEntry implements CommandMetadata {
     this.#statistics = statistics;
   }
 
-  /** Whether the row takes so many arguments, the name included. */
+  /** True if `count` arguments, including the command name, satisfy the arity. */
   accepts(count: number): boolean {
     const { arity } = this.row;
     return arity >= 0 ? count === arity : count >= -arity;
   }
 
-  /** Whether it may start while earlier requests are unanswered; a large one never. */
+  /**
+   * True if the request may start while earlier pipelined requests are in flight. Always false for
+   * large requests.
+   */
   overlaps(args: readonly Buffer[]): boolean {
     return this.row.overlaps === true && args.length <= largeRequestArguments;
   }
 
-  /** The keys among the arguments, by the positions of the row. */
+  /** Extracts the request's keys, using the key positions in the command table. */
   keysOf(args: readonly Buffer[]): readonly Buffer[] {
     const { keys, keyCountAt, keysBehind, targetsBehind } = this.row;
     if (keysBehind !== undefined) return keysBehindWord(args, keysBehind);
@@ -192,14 +206,14 @@ export class CommandEntry implements CommandMetadata {
     );
   }
 
-  /** The request by the command's own name, which is how other nodes know it. */
+  /** Returns the request with `rename-command` undone, for forwarding to other nodes. */
   byOwnName(args: readonly Buffer[]): readonly Buffer[] {
     if (!this.isRenamed) return args;
     const [name = ''] = this.fullName.split('|');
     return [Buffer.from(name), ...args.slice(1)];
   }
 
-  /** How it reaches its keys over a ring. */
+  /** Returns the read or write path that the request takes in a multi-node ring. */
   pathOf(args: readonly Buffer[]): AccessPath {
     return typeof this.#path === 'function' ? this.#path(args) : this.#path;
   }
@@ -211,7 +225,10 @@ export class CommandEntry implements CommandMetadata {
     }
   }
 
-  /** Runs and counts the command; what goes wrong is an ErrorReply, save faults. */
+  /**
+   * Runs the command and updates its statistics. Failures become an `ErrorReply`; only internal
+   * bugs throw.
+   */
   run(call: Call, args: readonly Buffer[]): Later<Reply> {
     const { session } = call;
     if (session.isCountedElsewhere) return this.runUncounted(call, args);
@@ -221,14 +238,15 @@ export class CommandEntry implements CommandMetadata {
     if (!isRepeated) this.#statistics.started(startedAtMs);
     if (session.caching !== undefined) this.noteReads(call, args);
     const { diagnostics } = call;
-    // A script comes before its commands, an EXEC and a SELECT behind what they do.
-    // `runInside` shows those of a unit of work.
+    // MONITOR shows a script before its commands, but EXEC and SELECT after they take effect.
+    // Commands inside a transaction are reported by `runInside`.
     const isShown = diagnostics.isMonitored && call.unit === undefined;
     const isScript = isShown && this.row.flags.includes('skip_monitor');
     const isExec = isShown && this.row.name === 'exec';
     if (isScript) diagnostics.show(this, call, args);
     const reply = this.#begin(call, args);
-    // Not before: INFO and CONFIG RESETSTAT are no part of what they tell and reset.
+    // Count the call after running it, so that INFO does not report itself and CONFIG RESETSTAT
+    // does not erase its own call.
     if (!isRepeated) this.counters.calls += 1;
     if (isShown && !isScript && !isExec) diagnostics.show(this, call, args);
     const endedAtMs = clock.monotonicMs();
@@ -239,7 +257,10 @@ export class CommandEntry implements CommandMetadata {
     return isExec ? this.#shownBehind(call, ownAll(args), answer) : answer;
   }
 
-  /** As `run`, but of it only the time is counted: the node of its client does the rest. */
+  /**
+   * Like `run`, but records only the execution time. The node that the client is connected to
+   * records the other statistics.
+   */
   runUncounted(call: Call, args: readonly Buffer[]): Later<Reply> {
     const { clock } = call.ports.system;
     const startedAtMs = clock.monotonicMs();
@@ -274,7 +295,7 @@ export class CommandEntry implements CommandMetadata {
   readonly #failed = (error: unknown): Reply => this.#answered(errorReply(error));
 }
 
-/** Entries by the lower-case hash of their names. */
+/** A case-insensitive hash table from command names to entries. */
 class NameTable {
   readonly entries: readonly CommandEntry[];
   readonly #buckets: CommandEntry[][];
@@ -303,16 +324,19 @@ class NameTable {
   }
 }
 
-/** Longer names are not looked at: hashing them would be work for nothing. */
+/** Longer names are treated as unknown without spending time on hashing them. */
 const nameBytesMax = 1024;
 
 export class CommandIndex {
   readonly #table: NameTable;
-  /** A connection says the same name in the same bytes again and again (resp-reader.ts). */
+  /**
+   * Caches the last lookup. The parser (resp-reader.ts) reuses the same buffer when a connection
+   * repeats a command name.
+   */
   #lastName: Buffer | undefined;
   #lastEntry: CommandEntry | undefined;
 
-  /** `renames`: see renames.ts. */
+  /** `renames` maps original names to configured names; see renames.ts. */
   constructor(
     rows: readonly Command[],
     statistics: Statistics,
@@ -324,7 +348,7 @@ export class CommandIndex {
     this.#table = new NameTable(entries.filter(({ name }) => name !== ''));
   }
 
-  /** Commands in the order of the table, without their subcommands. */
+  /** Top-level commands in table order. */
   get entries(): readonly CommandEntry[] {
     return this.#table.entries;
   }
@@ -334,7 +358,7 @@ export class CommandIndex {
     return this.entries.flatMap((entry) => [entry, ...entry.subcommands.entries]);
   }
 
-  /** The entry that a request names; undefined for an unknown command or subcommand. */
+  /** Returns the request's entry, or undefined for an unknown command or subcommand. */
   find(args: readonly Buffer[]): CommandEntry | undefined {
     const [name] = args;
     if (name !== this.#lastName) {
@@ -346,12 +370,12 @@ export class CommandIndex {
     return entry.row.subcommands === undefined ? entry : entry.subcommands.find(args[1]);
   }
 
-  /** The command that the first word alone names. */
+  /** Looks up a top-level command without resolving subcommands. */
   parent(name: Buffer | undefined): CommandEntry | undefined {
     return this.#table.find(name);
   }
 
-  /** By full name in any case: `get`, `config|get`. */
+  /** Looks up an entry by its case-insensitive full name, such as `get` or `config|get`. */
   named(fullName: string): CommandEntry | undefined {
     const name = fullName.toLowerCase();
     const entry = this.find(name.split('|').map((part) => Buffer.from(part)));

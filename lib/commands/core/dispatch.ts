@@ -1,7 +1,7 @@
 /**
- * The seam between a connection and the commands: whole requests go in, replies come out. The
- * server knows nothing else of the floors below it, and the simulator's clients call the same
- * methods.
+ * The interface between client connections and command execution: it takes parsed requests and
+ * returns replies. Connections know nothing else about the lower layers, and the simulator's
+ * clients call the same methods.
  */
 import type { Later } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -10,19 +10,22 @@ import type { Session } from '../session/session.ts';
 import type { CommandEntry } from './command.ts';
 
 export interface Dispatch {
-  /** These requests of one connection come next. They are borrowed for the call. */
+  /**
+   * Prefetches data for a connection's upcoming requests. The buffers are valid only during the
+   * call.
+   */
   prefetch(requests: readonly (readonly Buffer[])[]): void;
   /**
-   * The command that a request names, for the methods below, which look it up if it is left out;
-   * undefined: there is none. It holds for the turn.
+   * Returns the request's command, or undefined if it is unknown. Within the same tick, the result
+   * can be passed to the methods below to save a second lookup.
    */
   find(args: readonly Buffer[]): CommandEntry | undefined;
   overlaps(session: Session, args: readonly Buffer[], command?: CommandEntry): Overlap;
   /**
-   * Starts one request. Never throws and never fails: what goes wrong is an ErrorReply. Only a
-   * fault of this program (AssertionFailure) comes through, and stops the node.
+   * Starts one request. Failures are returned as an `ErrorReply`, not thrown. The exception is an
+   * internal bug (`AssertionFailure`), which propagates and stops the node.
    */
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply>;
-  /** A long reply is being encoded: see `HealthPort.goesOn`. */
+  /** Sends heartbeats while a large reply is being encoded; see `HealthPort.goesOn`. */
   goesOn(): void;
 }

@@ -1,12 +1,15 @@
 /**
- * The HELP of a command with subcommands, printed from its rows as Redis prints its own: a title,
- * then two lines for each subcommand, all of them simple strings.
+ * Generates HELP subcommands from the command table in Redis' format: a title followed by two lines
+ * per subcommand, all as simple strings.
  */
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { CommandGroup } from '../metadata/command-metadata.ts';
 import type { Command, CommandEntry } from './command.ts';
 
-/** The row `help` of a parent; `since`: the Redis version that introduced it. */
+/**
+ * Creates the HELP subcommand of a container command. `since` is the Redis version that introduced
+ * it.
+ */
 export function helpSubcommand(group: CommandGroup, since: string): Command {
   return {
     name: 'help',

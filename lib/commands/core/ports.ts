@@ -1,6 +1,6 @@
 /**
- * What commands need from higher floors, as interfaces that those floors implement. `node.ts` and
- * `launch/` supply them.
+ * Interfaces for the services that command handlers depend on. `node.ts` and `launch/` supply the
+ * implementations.
  */
 
 import type { Later } from '../../base/later.ts';
@@ -29,7 +29,7 @@ import type { Clients, Traffic } from '../session/clients.ts';
 import type { Users } from '../session/users.ts';
 import type { Settings } from '../settings/settings.ts';
 
-/** The ring as DYN.RING STATUS and CLUSTER show it. */
+/** A ring member as reported by DYN.RING STATUS and CLUSTER. */
 export interface MemberView extends Member {
   readonly state: 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
   readonly partitions: number;
@@ -45,14 +45,17 @@ export interface Ring {
   readonly selfId: string;
 }
 
-/** Changes settle once they are agreed; all methods fail with a RedisError. */
+/**
+ * Membership changes. Each resolves once the members have agreed on it, or fails with a
+ * `RedisError`.
+ */
 export interface RingChanges {
-  /** Joins the ring of the member at that address with this empty node. */
+  /** Adds this node, which must be empty, to the ring of the member at the given address. */
   join(host: string, peerPort: number): Later<void>;
-  /** `node`: a name or an id. */
+  /** `node` is a member name or id. */
   leave(node: string): Later<void>;
   weight(node: string, weight: number): Later<void>;
-  /** `force`: even without a majority. */
+  /** With `force`, the member is removed even without a majority. */
   remove(node: string, force: boolean): Later<void>;
   plan(change: PlannedChange): Plan;
 }
@@ -63,23 +66,29 @@ export interface ProcessView extends ProcessFacts {
   readonly configFile: string;
 }
 
-/** Fields of one INFO section in their order. */
+/** The fields of one INFO section, in output order. */
 export type InfoFields = readonly (readonly [name: string, value: string | number])[];
 
 /** Reads, writes and waits for keys. */
 export interface KeyspacePort {
-  /** Changes when another member is let in, or the last other one has left. */
+  /** Replaced when the ring grows from one member to several, or shrinks back to one. */
   readonly units: Units;
-  /** For what a unit of work asks that is no part of it. */
+  /** Used inside a transaction for operations that must run outside it. */
   readonly coordinator: Coordinator;
-  /** Clients that wait until a key has something for them. */
+  /** Clients that are blocked on keys. */
   readonly waits: Pick<KeyWaits, 'begin' | 'count'>;
-  /** What other nodes have taken out for clients of this one. */
+  /**
+   * Tracks elements that other nodes have popped for this node's clients until delivery is
+   * acknowledged.
+   */
   readonly parcels: Pick<Parcels, 'received'>;
   readonly contexts: ContextCodec;
-  /** The number of keys of a slot of database 0 at this node. */
+  /** Returns the number of keys that this node stores in a slot of database 0. */
   keysInSlot(slot: number): Later<number>;
-  /** The last stamp of a key that is gone without a trace, where that happens at once; else 0. */
+  /**
+   * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
+   * single node. Otherwise returns 0.
+   */
   lastLife(db: number, key: Buffer): Stamp;
   /** The size of a key's record, or undefined if the record is not in memory. */
   storedBytes(db: number, key: Buffer): number | undefined;
@@ -91,47 +100,53 @@ export interface KeyspacePort {
 export interface ClusterPort {
   /** The current state of the ring. */
   ring(): Ring;
-  /** Whether all members can do something new: see `cluster/leadership/capabilities.ts`. */
+  /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
   readonly members: Pick<RingView, 'allCan' | 'requireAll'>;
-  /** Changes when another member is let in, or the last other one has left. */
+  /** True if the ring has more than one member. The value changes as nodes join and leave. */
   readonly severalMembers: boolean;
   /** The slot map for cluster clients; the same object until it changes. */
   slotMap(): SlotMap;
-  /** Changes of the ring, as DYN.RING asks for them. */
+  /** The membership changes that DYN.RING can request. */
   readonly changes: RingChanges;
   /**
-   * Grows whenever commands may go to other nodes than those before them: they would overtake what
-   * is sent there again.
+   * Returns a counter that increases whenever routing may have changed. Commands that take the new
+   * route could overtake earlier commands that still have to be resent.
    */
   wayChanges(): number;
-  /** Keeps the order of the batches that are sent to peers. */
+  /** Preserves the order of command batches forwarded to peers. */
   readonly holdBack: Pick<HoldBack, 'admits' | 'ticket' | 'turnOf' | 'watch'>;
   /**
-   * Sends a batch to a peer, which runs it with `Dispatcher.runDelegated`. The answer is borrowed
-   * for the turn. Fails with a RedisError: `CLUSTERDOWN ...` if nothing was sent, else `UNCERTAIN
-   * ...`.
+   * Forwards a batch to a peer, which runs it with `Dispatcher.runDelegated`. The reply buffer is
+   * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with
+   * `UNCERTAIN` otherwise.
    */
   delegate(peer: string, body: Buffer): Later<Buffer>;
-  /** The scripts that other members know. */
+  /** Shares cached scripts and function changes with other members. */
   readonly otherScripts: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
 }
 
 /** Whether this node is responsive and may serve requests. */
 export interface HealthPort {
   /**
-   * The error that every request, or every write, gets now; undefined: clients are served. For PING
-   * and for health checks.
+   * Returns the error that all requests, or all writes, currently receive, or undefined if the node
+   * is healthy. Used by PING and health checks.
    */
   outage(): string | undefined;
-  /** Why this node must not serve its clients, or some of what they ask; undefined: it may. */
+  /**
+   * Returns the reason why this node must reject some or all client requests, or undefined if it
+   * can serve them.
+   */
   refusal(): Refusal | undefined;
   /** The error for a write that is refused for lack of disk space. */
   readonly diskRefusal: FullDisks['refusal'];
-  /** To be called with each step of a long loop: the other members hear that this node is there. */
+  /**
+   * Call this on each iteration of a long loop, so that other members keep receiving heartbeats
+   * from this node.
+   */
   readonly goesOn: () => void;
   /**
-   * Whether this node has stood still since then, by the monotonic clock. What was waiting here by
-   * then must change nothing any more: its client may have sent it to another node.
+   * True if the process has stalled since the monotonic time `sinceMs`. Requests that waited
+   * through a stall must not write, because their clients may have retried on another node.
    */
   stoodStillSince(sinceMs: number): boolean;
 }
@@ -146,7 +161,7 @@ export interface ConnectionsPort {
 
 /** The files that commands keep in the data directory. */
 export interface DiskPort {
-  /** In the data directory, for dumps of all data. */
+  /** Files in the data directory, used for full dumps. */
   readonly files: Pick<SmallFiles, 'names' | 'pieces' | 'create' | 'rename' | 'remove'>;
   readonly saves: Saves;
   readonly libraryNames: KeptNames;
@@ -154,31 +169,30 @@ export interface DiskPort {
 
 /** Measurements that INFO and SLOWLOG report. */
 export interface MetricsPort {
-  /** What requests have waited for of late. */
+  /** Recent long waits and their causes. */
   readonly longWaits: LongWaits;
-  /** `# Persistence`-like facts of the storage and the `dynamo` section. */
+  /** These two methods return the fields of the `persistence` and `dynamo` INFO sections. */
   persistence(): InfoFields;
   dynamo(): InfoFields;
-  /** Found corrupt or lost since the start. */
+  /** Number of records found corrupt or lost since startup. */
   damagedRecords(): number;
-  /** Keys removed because their time had come, since start. */
+  /** Number of keys removed by expiry since startup. */
   expiredKeys(): number;
-  /** Resets what CONFIG RESETSTAT resets below the commands. */
+  /** Resets the counters of the lower layers for CONFIG RESETSTAT. */
   resetStatistics(): void;
 }
 
 /** The identity, clock and lifecycle of the server process. */
 export interface ServerPort {
-  /** Where clients connect. */
   readonly clientPort: number;
-  /** Product version, `0.1.0`. */
+  /** The product version, such as `0.1.0`. */
   readonly version: string;
-  /** 40 hex digits, new at every start. */
+  /** 40 hex digits, regenerated at every startup. */
   readonly runId: string;
-  /** Wall clock, microseconds; each call gets another time. */
+  /** Returns the wall-clock time in microseconds. No two calls return the same value. */
   timeUs(): number;
   process(): ProcessView;
-  /** Begins the clean stop; the process ends soon after. */
+  /** Starts a graceful shutdown. The process exits shortly afterwards. */
   shutdown(): void;
 }
 

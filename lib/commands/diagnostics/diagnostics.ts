@@ -1,7 +1,4 @@
-/**
- * What operators can see of the commands that run: MONITOR shows each, SLOWLOG and LATENCY those
- * that took long.
- */
+/** Feeds executed commands to MONITOR, and slow commands to SLOWLOG and LATENCY. */
 import { isLater, type Later, type Listener, tell } from '../../base/later.ts';
 import type { LongWaits, Span, WaitReason } from '../../base/runtime/long-waits.ts';
 import type { Clock, System } from '../../base/runtime/ports.ts';
@@ -18,7 +15,10 @@ import { quoted, withoutPasswords } from './shown-requests.ts';
 import { SlowLog } from './slow-log.ts';
 import type { CommandCounters } from './statistics.ts';
 
-/** Slow commands reach the log together: so many at most, and no more often than this. */
+/**
+ * Slow commands are written to the slow log in batches, once this many are pending or the flush
+ * interval has passed.
+ */
 const slowMax = 4000;
 const slowApartMs = 100;
 
@@ -45,11 +45,11 @@ export class Diagnostics {
   readonly #longWaits: LongWaits;
   #notes = new RequestNotes();
   #tracksLatency = true;
-  /** Each with what takes back its `onLeave`. */
+  /** Maps each MONITOR client to the function that removes its `onLeave` listener. */
   readonly #monitors = new Map<Client, () => void>();
-  /** See `answeredAtMs`; -1: has to be read. */
+  /** The cached value of `tickTimeMs`, or -1 if the clock has not been read in this tick. */
   #nowMs = -1;
-  /** Commands that took long and are not in the log yet. */
+  /** Slow commands that have not been written to the slow log yet. */
   #slow: Waiting[] = [];
   #loggedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -72,8 +72,8 @@ export class Diagnostics {
   }
 
   /**
-   * The time of the present turn, for the commands that are answered in it. A commit answers
-   * hundreds, and reading the clock takes as long as finding a key.
+   * The monotonic time, read once per event-loop tick. One commit can complete hundreds of
+   * commands, and reading the clock costs as much as a key lookup.
    */
   get answeredAtMs(): number {
     if (this.#nowMs < 0) {
@@ -83,13 +83,16 @@ export class Diagnostics {
     return this.#nowMs;
   }
 
-  /** The slow log, with all commands that were slow so far. */
+  /** Returns the slow log after flushing pending entries to it. */
   get slowLog(): SlowLog {
     this.#logSlow();
     return this.#slowLog;
   }
 
-  /** Under a heavy load all are slow, and those of now would soon be pushed out by the next. */
+  /**
+   * Flushes are rate-limited because under heavy load every command is slow, and newer entries
+   * would evict most of the pending ones immediately.
+   */
   readonly #endTurn = (): void => {
     const nowMs = this.#nowMs;
     this.#nowMs = -1;
@@ -128,8 +131,8 @@ export class Diagnostics {
   }
 
   /**
-   * Shows a command that has begun to those that monitor the node of its client. Those of scripts
-   * are shown where they run.
+   * Sends a started command to MONITOR clients. A command is reported on the node that its client
+   * is connected to, except that a script's commands are reported on the node that runs the script.
    */
   show(entry: MeasuredCommand, { session, unit }: Origin, args: readonly Buffer[]): void {
     if (entry.row.flags.includes('admin') || session.isElsewhere) return;
@@ -144,7 +147,10 @@ export class Diagnostics {
     else unit.unlessVoid(send);
   }
 
-  /** A command has begun, and is answered now or later. `args` are borrowed. */
+  /**
+   * Records a command's duration, either now or when its reply becomes available. `args` are valid
+   * only during this tick.
+   */
   took(
     entry: MeasuredCommand,
     session: Session,
@@ -153,7 +159,7 @@ export class Diagnostics {
     endedAtMs: number,
     answer: Later<Reply>,
   ): void {
-    // Waiting for a key is no work.
+    // Time spent blocked on a key does not count as latency.
     if (!isLater(answer) || entry.row.flags.includes('blocking')) {
       const tookMs = endedAtMs - startedAtMs;
       if (this.#tracksLatency) entry.counters.durations.add(tookMs);
@@ -170,7 +176,7 @@ export class Diagnostics {
     tell(answer, new Waiting(this, entry, session, startedAtMs, page, noteAt));
   }
 
-  /** Adds it to the slow log. `args` are owned. */
+  /** Adds a command to the slow log. `args` are retained, so they must not be borrowed buffers. */
   log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: Span): void {
     const waits = this.#longWaits.during(time, entry.keysOf(args).map(slotOf));
     const shown = [...withoutPasswords(entry, args), ...shownWaits(waits)];
@@ -179,7 +185,7 @@ export class Diagnostics {
     this.#slowLog.add(session, shown, time.untilMs - time.sinceMs, atMs);
   }
 
-  /** Whether the slow log shows a command that took so long. */
+  /** True if the command exceeded the slow log threshold and is not exempt from logging. */
   #isLogged({ row }: MeasuredCommand, tookMs: number): boolean {
     return this.#slowLog.isSlow(tookMs) && !row.flags.includes('skip_slowlog');
   }
@@ -190,7 +196,10 @@ export class Diagnostics {
     this.latency.add(event, tookMs, this.clock.wallMs());
   }
 
-  /** A command that had to wait is answered. False: the slow log does not need it. */
+  /**
+   * Records the latency of a command that completed asynchronously. Returns true if it was queued
+   * for the slow log.
+   */
   waited(waiting: Waiting, entry: MeasuredCommand, tookMs: number): boolean {
     if (this.#tracksLatency) entry.counters.durations.add(tookMs);
     this.#countSpike(entry, tookMs);
@@ -200,16 +209,16 @@ export class Diagnostics {
   }
 }
 
-/** What follows it runs as soon as the present turn is over. */
+/** Callbacks chained to this promise run as microtasks at the end of the current tick. */
 const turnOver = Promise.resolve();
 
-/** A command whose answer is to come. */
+/** Times a command whose reply is still pending. */
 class Waiting implements Listener<Reply> {
   readonly #diagnostics: Diagnostics;
   readonly #entry: MeasuredCommand;
   readonly #session: Session;
   readonly #startedAtMs: number;
-  /** Where its arguments are noted, while there is a slow log. */
+  /** The page that holds a copy of the arguments, or undefined if the slow log is disabled. */
   readonly #page: NotePage | undefined;
   readonly #noteAt: number;
   #answeredAtMs = 0;
@@ -236,7 +245,9 @@ class Waiting implements Listener<Reply> {
     if (!this.#diagnostics.waited(this, this.#entry, tookMs)) this.#page?.drop();
   }
 
-  /** The slow log takes it, or passes it over. */
+  /**
+   * Writes the command to the slow log if `isLogged` is true, then releases its captured arguments.
+   */
   end(isLogged: boolean): void {
     if (isLogged) {
       const args = this.#page?.read(this.#noteAt) ?? [];
@@ -252,8 +263,8 @@ class Waiting implements Listener<Reply> {
 }
 
 /**
- * As one more argument, like what Redis says of arguments that it leaves out: clients know the
- * fields of an entry, and none would look for another.
+ * Formats the wait breakdown as an extra argument, like Redis' note about omitted arguments.
+ * Clients expect a fixed set of fields in a SLOWLOG entry and would not display a new one.
  */
 function shownWaits(waits: ReadonlyMap<WaitReason, number>): readonly Buffer[] {
   if (waits.size === 0) return [];

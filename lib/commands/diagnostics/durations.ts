@@ -5,9 +5,9 @@ const stepCount = 2 ** stepBits;
 /** The last bucket also counts everything that took longer than this. */
 const lastBucketUs = 2 ** (bucketCount - 1);
 
-/** How often something took how long. The upper ends of the buckets are powers of two, in us. */
+/** A histogram of durations. The upper bounds of the buckets are powers of two, in microseconds. */
 export class Durations {
-  /** Made with the first: most commands are never called. */
+  /** Allocated on the first sample, because most commands are never called. */
   #counts: Float64Array | undefined;
   sumMs = 0;
 
@@ -22,7 +22,7 @@ export class Durations {
     this.sumMs += ms;
   }
 
-  /** For each bucket that holds some: how many took at most as long as its upper end. */
+  /** Returns the upper bound and cumulative count of each non-empty bucket. */
   cumulative(): readonly (readonly [atMostUs: number, count: number])[] {
     let sum = 0;
     const buckets: (readonly [number, number])[] = [];

@@ -1,14 +1,14 @@
 /**
- * LATENCY: spikes above `latency-monitor-threshold`, by event, at most one for each second, as in
- * Redis; and how long each command takes, in buckets that double.
+ * Records latency spikes above `latency-monitor-threshold` for the LATENCY command. As in Redis,
+ * each event keeps at most one sample per second.
  */
 import type { Settings } from '../settings/settings.ts';
 
-/** `fast-command`: one that Redis flags `fast`. */
+/** `fast-command` covers commands with Redis' `fast` flag. */
 export type LatencyEvent = 'command' | 'fast-command';
 
 export interface Spike {
-  /** Wall clock, seconds. */
+  /** Unix time in seconds. */
   readonly atSeconds: number;
   readonly ms: number;
 }
@@ -63,7 +63,7 @@ export class LatencyMonitor {
     });
   }
 
-  /** Whether there was such an event. */
+  /** Clears the event's samples. Returns true if there were any. */
   forget(event: string): boolean {
     return this.#series.delete(event);
   }

@@ -1,9 +1,9 @@
 /**
- * What SLOWLOG would show of the requests that are not answered yet, cut as Redis cuts it. The
- * bytes of a request are borrowed for its turn, and which one is going to be slow is not known, so
- * each is noted. Nearly all notes are dropped unread: a note is therefore some bytes in a page and
- * no object, and a page begins again at its start, which the processor has at hand, as soon as none
- * of its notes is needed.
+ * Captures the arguments of in-flight requests for SLOWLOG, truncated as in Redis. Request buffers
+ * are valid for only one tick and any request may turn out to be slow, so all are captured. Nearly
+ * all captures are discarded unread, so they are packed into shared pages instead of allocated as
+ * objects. Once all captures in a page are released, the page is reused from its start, which is
+ * likely to be in the CPU cache.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { copyInto, varintBytes, view, writeVarint } from '../../base/bytes.ts';
@@ -17,9 +17,12 @@ const defaultLimits: NoteLimits = { argumentsMax: 32, argumentBytesMax: 128 };
 
 const pageBytes = 64 * 1024;
 const lengthBytesMax = varintBytes(2 ** 32 - 1);
-/** A note begins with its own length, in four bytes. */
+/** Each capture starts with its total length as a 32-bit integer. */
 const headBytes = 4;
-/** The space that a page keeps for its next note. Only higher limits can make it grow. */
+/**
+ * Space reserved in a page for the next capture. A page only needs to grow if the limits exceed
+ * their defaults.
+ */
 const reservedBytes = noteBytesMax(defaultLimits);
 
 function noteBytesMax({ argumentsMax, argumentBytesMax }: NoteLimits): number {
@@ -44,7 +47,7 @@ export class NotePage {
     return this.#notes > 0 || this.#bytes.length > pageBytes;
   }
 
-  /** Returns where the note begins, for `read`. `args` are borrowed. */
+  /** Copies the arguments into the page and returns the offset to pass to `read`. */
   add(args: readonly Buffer[]): number {
     const { argumentsMax, argumentBytesMax } = this.#limits;
     const start = this.#notes === 0 ? 0 : this.#end;
@@ -74,13 +77,14 @@ export class NotePage {
     if (end > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], end);
   }
 
-  /** The arguments as SLOWLOG shows them, in a copy. */
+  /** Returns a copy of the captured arguments, formatted for SLOWLOG. */
   read(at: number): readonly Buffer[] {
     const end = at + this.#bytes.readUInt32BE(at);
-    // Where everything is slow all requests are read: a copy in memory of its own would cost most.
+    // Use the buffer pool: when every request is slow, a dedicated allocation for each would
+    // dominate the cost.
     const note = Buffer.allocUnsafe(end - at - headBytes);
     copyInto(note, 0, view(this.#bytes, at + headBytes, end));
-    const reader = new ByteReader('a noted request', note);
+    const reader = new ByteReader('a captured request', note);
     const length = reader.varint();
     const count = shownCount(length, this.#limits.argumentsMax);
     const shown: Buffer[] = [];
@@ -91,7 +95,7 @@ export class NotePage {
     return shown;
   }
 
-  /** A note is not needed any more. */
+  /** Releases one capture. The page can be reused once all are released. */
   drop(): void {
     this.#notes -= 1;
   }
@@ -106,13 +110,13 @@ export class RequestNotes {
     this.#page = new NotePage(limits);
   }
 
-  /** One that has room for any request. */
+  /** Returns a page that can hold any request. */
   get page(): NotePage {
     if (this.#page.isFull) this.#page = new NotePage(this.#limits);
     return this.#page;
   }
 
-  /** The arguments as SLOWLOG shows them, in a copy. */
+  /** Returns a copy of the arguments, truncated for SLOWLOG. */
   shown(args: readonly Buffer[]): readonly Buffer[] {
     const { page } = this;
     const shown = page.read(page.add(args));

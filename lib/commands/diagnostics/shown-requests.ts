@@ -1,15 +1,15 @@
-/** Requests as operators see them, in MONITOR and SLOWLOG. */
+/** Redacts and quotes request arguments for MONITOR and SLOWLOG. */
 
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { isWord } from '../protocol/arguments.ts';
 
 const redacted = Buffer.from('(redacted)');
-/** Directives that hold a password, or the user it is for, under all their names. */
+/** Matches the directives that hold a password or its username, including their aliases. */
 const secretDirective = /(?:pass|auth|user|secret)$/i;
 /** SLOWLOG may have truncated the word that marks the next arguments as secret. */
 const truncated = /\.\.\. \(\d+ more bytes\)$/;
 
-/** The request without its passwords. */
+/** Returns the arguments with credentials replaced by `(redacted)`. */
 export function withoutPasswords(
   { fullName }: CommandMetadata,
   args: readonly Buffer[],
@@ -41,7 +41,7 @@ const escapes: { readonly [byte: number]: string } = {
   92: '\\\\',
 };
 
-/** As redis-cli reads it back. */
+/** Quotes and escapes an argument in the syntax that redis-cli parses. */
 export function quoted(argument: Buffer): string {
   let text = '';
   for (const byte of argument) {

@@ -1,7 +1,7 @@
 /**
- * SLOWLOG: the latest requests that took long, their waits for the disk and for other nodes
- * included. What is kept of a request is cut as Redis cuts it (request-notes.ts), so the log is
- * small whatever clients send.
+ * Stores the most recent slow requests for SLOWLOG. Durations include time spent waiting for the
+ * disk and for other nodes. Arguments are truncated as in Redis (request-notes.ts), which bounds
+ * the size of the log.
  */
 import type { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { Session } from '../session/session.ts';
@@ -9,7 +9,7 @@ import type { Settings } from '../settings/settings.ts';
 
 export interface SlowRequest {
   readonly id: number;
-  /** Wall clock, seconds. */
+  /** Unix time in seconds. */
   readonly atSeconds: number;
   readonly tookUs: number;
   readonly args: readonly Buffer[];
@@ -17,7 +17,10 @@ export interface SlowRequest {
   readonly name: string;
 }
 
-/** A wait is named if it takes this share of what makes a request slow, and at least so long. */
+/**
+ * A wait is reported if it lasts at least this fraction of the slow log threshold, and at least
+ * `minReportedWaitMs`.
+ */
 const shareNamed = 0.1;
 const namedMinMs = 1;
 
@@ -42,12 +45,12 @@ export class SlowLog {
     read();
   }
 
-  /** Whether requests may have to be kept at all. */
+  /** False if the configuration disables the slow log. */
   get isOn(): boolean {
     return this.#entriesMax > 0 && this.#thresholdMs !== Number.POSITIVE_INFINITY;
   }
 
-  /** Latest first. */
+  /** Newest first. */
   get entries(): readonly SlowRequest[] {
     return this.#entries;
   }
@@ -57,8 +60,8 @@ export class SlowLog {
   }
 
   /**
-   * Of `count` slow requests that come at once, the log may have room for the last ones only.
-   * Returns how many are passed over; they count all the same.
+   * Returns how many of the oldest requests in a batch of `count` to skip because they would not
+   * fit in the log. Skipped requests still consume entry ids.
    */
   pass(count: number): number {
     const passed = Math.max(0, count - this.#entriesMax);
@@ -66,7 +69,7 @@ export class SlowLog {
     return passed;
   }
 
-  /** `args` are owned. */
+  /** `args` are retained, so they must not be borrowed buffers. */
   add(session: Session, args: readonly Buffer[], tookMs: number, nowMs: number): void {
     this.#lastId += 1;
     this.#entries.unshift({

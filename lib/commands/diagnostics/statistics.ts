@@ -1,6 +1,6 @@
 /**
- * The counts of commands in INFO: calls and time for each command, errors by their first word, hits
- * and misses of keys, and the current rate. One object per node; CONFIG RESETSTAT clears it.
+ * Per-node command statistics for INFO: calls and time per command, errors by prefix, keyspace hits
+ * and misses, and operations per second. CONFIG RESETSTAT clears them.
  */
 
 import { errorPrefix } from '../../base/error-codes.ts';
@@ -9,19 +9,22 @@ import type { ErrorReply } from '../../redis/resp/reply.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
 import { Durations } from './durations.ts';
 
-/** The counts of one command (`get`, `client|list`). */
+/** Statistics for one command or subcommand, such as `get` or `client|list`. */
 export class CommandCounters {
   calls = 0;
   /**
-   * Time in which a call kept the process busy, reading it from its connection included; not the
-   * wait for the disk or for others.
+   * Time spent parsing and executing calls, excluding waits for the disk, other nodes or other
+   * clients.
    */
   busyMs = 0;
-  /** Until they were answered. */
+  /** Latency from the start of each call to its reply. */
   readonly durations = new Durations();
-  /** Calls refused before they ran: wrong arity, NOAUTH, or refused by MULTI. */
+  /**
+   * Calls rejected before execution, for example for wrong arity, missing authentication or use
+   * inside MULTI.
+   */
   rejected = 0;
-  /** Calls that ran and answered an error. */
+  /** Calls that ran and returned an error. */
   failed = 0;
 
   reset(): void {
@@ -33,11 +36,14 @@ export class CommandCounters {
   }
 }
 
-/** The rate is that of the last 16 tenths of a second, as in Redis. */
+/** As in Redis, operations per second are averaged over the last 16 samples of 100 ms. */
 const bucketMs = 100;
 const bucketCount = 16;
 
-/** First words beyond this many are counted together: clients can make up words (Redis: 128). */
+/**
+ * Maximum number of distinct error prefixes, as in Redis. Clients can invent prefixes, so any
+ * further ones are counted as ERR.
+ */
 const errorCodesMax = 128;
 
 /** Alerts depend on these codes, so they are counted separately even beyond `errorCodesMax`. */
@@ -50,16 +56,16 @@ export class Statistics {
   keyspaceHits = 0;
   keyspaceMisses = 0;
   commands = 0;
-  /** Clients that wait for a key. */
+  /** Number of clients blocked on a key. */
   blockedClients = 0;
   errors = 0;
-  /** Called for each answer that begins with `UNCERTAIN`. */
+  /** Called for each `UNCERTAIN` error reply. */
   onUncertain: () => void = nothing;
   readonly #errorsByCode = new Map<string, number>();
   readonly #buckets: number[] = new Array<number>(bucketCount).fill(0);
   #tick = 0;
 
-  /** A reader found its key. */
+  /** Counts a read that found its key. */
   hit(): void {
     this.keyspaceHits += 1;
   }
@@ -68,7 +74,7 @@ export class Statistics {
     this.keyspaceMisses += 1;
   }
 
-  /** A command begins to run. */
+  /** Counts a command when it starts executing. */
   started(nowMs: number): void {
     this.commands += 1;
     const tick = this.#turn(nowMs) % bucketCount;
@@ -104,7 +110,10 @@ export class Statistics {
     this.#buckets.fill(0);
   }
 
-  /** Clears the buckets that time has passed over; the current one's number. */
+  /**
+   * Advances the sliding window, clearing expired buckets. Returns the number of the current
+   * interval.
+   */
   #turn(nowMs: number): number {
     const now = Math.floor(nowMs / bucketMs);
     const passed = Math.min(now - this.#tick, bucketCount);

@@ -1,10 +1,16 @@
-/** What rules of users may name: the commands of this server, and those of Redis that it lacks. */
+/**
+ * The commands that ACL rules may refer to: this server's commands, plus the Redis commands that it
+ * does not implement.
+ */
 import { Catalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
 import { categoriesOf } from '../acl/categories.ts';
 import type { Command } from '../core/command.ts';
 import { commandTable } from './table.ts';
 
-/** So that the rules of a Redis are taken as they are. By their categories. */
+/**
+ * Unimplemented Redis commands, keyed by their ACL categories. They are listed so that existing
+ * Redis ACL rules load unchanged.
+ */
 const onlyInRedis: { readonly [categories: string]: string } = {
   'admin slow dangerous':
     'failover module|load module|loadex module|unload psync replconf sync latency|graph ' +

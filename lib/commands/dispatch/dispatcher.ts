@@ -1,9 +1,10 @@
 /**
- * From a request to its command. Each request passes the same gates in the order in which Redis has
- * them: is it known, is the number of arguments right, is the client authenticated, may it run
- * inside MULTI; then it may have to wait for a CLIENT PAUSE, is queued for EXEC, or runs.
+ * Routes each request to its command handler. Checks run in the same order as in Redis: the command
+ * exists, the arity is correct, the client is authenticated, and the command is allowed inside
+ * MULTI. The request then waits for any CLIENT PAUSE to end, and is either queued for EXEC or
+ * executed.
  *
- * A command that answers at once costs no promise here: its reply is passed on as it is.
+ * A synchronous reply is returned directly, without allocating a promise.
  */
 
 import { NotCoordinator } from '../../base/errors.ts';
@@ -52,22 +53,22 @@ import { EditLines, editBytesMax } from '../string/edit-lines.ts';
 import { leaveTransaction } from '../transactions/transactions.ts';
 import { commandTable } from './table.ts';
 
-/** What a client may say in RESP2 while it is subscribed. */
+/** Commands that a RESP2 client may send while it is subscribed. */
 const whileSubscribed = new Set([
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
   ...['ping', 'quit', 'reset'],
 ]);
 
-/** These run although a transaction is open. */
+/** Commands that run immediately even inside MULTI. */
 const neverQueued = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);
 
 /**
- * The first argument is a key as a rule. Where it is not one, or a long one, hashing it would be
- * work for nothing.
+ * Prefetching assumes that the first argument is a key. Longer arguments are not worth hashing and
+ * may not be keys at all.
  */
 const prefetchedKeyBytesMax = 64;
 
-/** What the bookkeeping of one queued argument takes beside its bytes, roughly. */
+/** Approximate memory overhead of each argument queued by MULTI. */
 const queuedOverheadBytes = 64;
 
 export class Dispatcher implements Dispatch {
@@ -128,23 +129,29 @@ export class Dispatcher implements Dispatch {
 
   overlaps(session: Session, args: readonly Buffer[], entry = this.find(args)): Overlap {
     if (session.inFlight?.isCrowded === true || entry === undefined) return false;
-    // What earlier requests have taken counts as delivered only with all that are under way.
+    // Popped elements count as delivered only once all in-flight requests have replied, so a paused
+    // request must not join them.
     if (this.#pause.isOn) return false;
     if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
     if (this.#joinsLine(session, args, entry)) return 'in line';
-    // Over a ring a unit of work waits for others before it decides.
+    // In a multi-node ring a transaction waits for other nodes before it executes, so later
+    // commands could overtake it.
     const decidesHere =
       entry.row.overlaps === 'when decided' && !this.#ports.cluster.severalMembers;
     return decidesHere ? 'when decided' : entry.overlaps(args);
   }
 
-  /** Only edits follow one that waits in line. */
+  /**
+   * While a connection has a queued string edit, only further edits may start, up to a byte limit.
+   */
   #mayOvertakeEdit(session: Session, args: readonly Buffer[], entry: CommandEntry): boolean {
     if (session.editBytes === 0) return false;
     return session.editBytes > editBytesMax || entry.pathOf(args) !== 'edit';
   }
 
-  /** A script may join those of its connection that are unanswered. */
+  /**
+   * True if the request is a script that can join the queue of its connection's in-flight scripts.
+   */
   #joinsLine(session: Session, args: readonly Buffer[], { isScript }: CommandEntry): boolean {
     const isOpen = session.scripts?.isOpen === true && session.caching?.next === undefined;
     return isOpen && isScript && args.length <= largeRequestArguments;
@@ -157,15 +164,15 @@ export class Dispatcher implements Dispatch {
   }
 
   /**
-   * Runs a batch that a peer has sent here (`ClusterPort.delegate`), and answers its encoded reply.
-   * Throws a RedisError if it cannot be read.
+   * Runs a batch forwarded by a peer (`ClusterPort.delegate`) and returns the encoded reply. Throws
+   * a `RedisError` if the batch cannot be decoded.
    */
   runDelegated(body: Buffer): Later<Buffer> {
     const session = sessionOfPeer(this.#ports);
     return runDelegated(this.#newCall(session, true), body);
   }
 
-  /** For metrics. */
+  /** Collects the values for the metrics endpoint. */
   measure(): Later<Measures> {
     const session = new Session(0, 'metrics', 'metrics', this.#ports.system.clock.monotonicMs());
     return measure(this.#newCall(session));
@@ -180,12 +187,16 @@ export class Dispatcher implements Dispatch {
     if (session.replies === 'on') return this.#admit(session, entry, args, sinceMs);
     if (session.replies === 'skip') session.replies = 'skipping';
     const reply = this.#admit(session, entry, args, sinceMs);
-    // What a pause holds may be the command that turns replies on.
+    // The paused command may be CLIENT REPLY ON, so decide whether to suppress its reply only after
+    // it has run.
     const isHeld = session.isPaused && session.replies === 'off';
     return isHeld ? after(reply, (late) => quieted(session, late)) : quieted(session, reply);
   }
 
-  /** Over a ring: when it can no longer overtake an earlier command on one of its keys. */
+  /**
+   * In a multi-node ring, delays the request until it can no longer overtake an earlier command of
+   * the same connection on any of its keys.
+   */
   #inOrder(session: Session, entry: CommandEntry, args: readonly Buffer[]): Later<Reply> {
     const way = { path: entry.pathOf(args), changes: this.#ports.cluster.wayChanges() };
     const keys = entry.keysOf(args);
@@ -220,7 +231,10 @@ export class Dispatcher implements Dispatch {
     });
   }
 
-  /** `sinceMs`: of a request that has waited for others of its client. */
+  /**
+   * `sinceMs` is the arrival time of a request that had to wait behind earlier requests of its
+   * connection.
+   */
   #admit(
     session: Session,
     entry: CommandEntry | undefined,
@@ -233,7 +247,7 @@ export class Dispatcher implements Dispatch {
     if (refusal !== undefined || entry === undefined) return this.#refuse(session, entry, refusal);
     const isNew = sinceMs === undefined;
     if (isNew && this.#pause.holds(session, mayWrite(session, entry, 'mayReplicate'))) {
-      // As in Redis, nothing comes of a request whose client has not waited for the end.
+      // As in Redis, a paused request is dropped if its client disconnects before the pause ends.
       if (!session.mayWait) return session.giveUp();
       const owned = ownAll(given);
       session.isPaused = true;
@@ -327,7 +341,10 @@ export class Dispatcher implements Dispatch {
     return noReply;
   }
 
-  /** Requests of one connection come in runs, so the last call is likely the right one. */
+  /**
+   * Reuses the previous context when possible, because a connection's requests tend to arrive in
+   * bursts.
+   */
   #callOf(session: Session): Call {
     if (this.#lastCall?.session === session) return this.#lastCall;
     this.#lastCall = this.#newCall(session);
@@ -355,26 +372,29 @@ export class Dispatcher implements Dispatch {
   }
 }
 
-/** An EXEC that is refused ends its transaction all the same. */
+/** Discards the transaction of a rejected EXEC and returns the EXECABORT message. */
 function aborted(session: Session, refusal: string): string {
   leaveTransaction(session);
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
 
-/** `by`: what counts as a write; an EXEC is one if any of its commands is. */
+/** `flag` selects the property that counts as a write. EXEC is a write if any queued command is. */
 function mayWrite(session: Session, entry: CommandEntry, by: 'writes' | 'mayReplicate'): boolean {
   if (entry[by]) return true;
   return entry.row.name === 'exec' && session.queue?.some((command) => command.entry[by]) === true;
 }
 
-/** The reply of a request that began muted: CLIENT REPLY ON and RESET are answered already. */
+/**
+ * Suppresses the reply to a request that started with replies off, unless the request turned them
+ * back on (CLIENT REPLY ON or RESET).
+ */
 function quieted(session: Session, reply: Later<Reply>): Later<Reply> {
   if (session.replies === 'on') return reply;
   if (session.replies === 'skipping') session.replies = 'on';
   return after(reply, silence);
 }
 
-/** The answers to SUBSCRIBE are pushes, which come all the same. */
+/** Push replies, such as SUBSCRIBE confirmations, are never suppressed. */
 function silence(reply: Reply): Reply {
   return reply instanceof PushReply || reply instanceof Replies ? reply : noReply;
 }

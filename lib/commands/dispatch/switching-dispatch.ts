@@ -1,6 +1,6 @@
 /**
- * A dispatch that goes on although the node behind it is another one: an empty node that joins a
- * ring begins again with that ring's key and settings, while its clients stay connected.
+ * A dispatcher whose underlying node can be replaced. When an empty node joins a ring, it restarts
+ * in-process with that ring's key and settings while its clients stay connected.
  */
 import type { Later } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
@@ -14,7 +14,10 @@ const loading = 'LOADING Redis is loading the dataset in memory';
 
 const unblocked = new ErrorReply('UNBLOCKED force unblock from blocking operation, joining a ring');
 
-/** The next node would not know what these wait for, keep in their caches, or want to be shown. */
+/**
+ * Unblocks blocked clients and disconnects tracking and MONITOR clients, because their state does
+ * not carry over to the new node.
+ */
 export function releaseClients(clients: Pick<Clients, 'all'>): void {
   for (const client of clients.all()) {
     const { wait, caching, isMonitor } = client.session;
@@ -24,10 +27,10 @@ export function releaseClients(clients: Pick<Clients, 'all'>): void {
 }
 
 export class SwitchingDispatch implements Dispatch {
-  /** undefined: before the first node, and between two. */
+  /** Undefined before the first node has started, and during a switch. */
   #current: Dispatch | undefined;
 
-  /** Refuses what comes until the next node is there; it serves from then on. */
+  /** Rejects requests with LOADING until `next` resolves, then routes them to the new node. */
   async switchTo<T extends { readonly dispatch: Dispatch }>(next: Promise<T>): Promise<T> {
     this.#current = undefined;
     const node = await next;

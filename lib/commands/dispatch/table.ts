@@ -1,4 +1,7 @@
-/** Every command of this server, by topic. A new one is a row in its topic's array. */
+/**
+ * All commands that this server supports. To add a command, add an entry to the array for its
+ * group.
+ */
 import { aclCommands } from '../acl/acl-commands.ts';
 import { clusterCommands } from '../cluster/cluster.ts';
 import { clientCommands } from '../connection/client-commands.ts';

@@ -118,7 +118,7 @@ export class DumpDirectory {
     const beforeDamage = `${name}.before-damage`;
     if (isIncomplete && !names.has(beforeDamage)) {
       await this.#files.rename(name, beforeDamage);
-      log.warning('records are corrupt or lost: the dump before this one is kept', {
+      log.warning('kept the previous dump because the new one may lack corrupt or lost records', {
         file: beforeDamage,
       });
       return;
@@ -138,7 +138,9 @@ export class DumpDirectory {
   async #requireDump(name: string): Promise<Buffer> {
     const header = await this.#readHeader(name);
     if (header.length === 0 || isDumpFile(header)) return header;
-    throw new RedisError(`ERR ${name} is there and is no dump: set dbfilename to another name`);
+    throw new RedisError(
+      `ERR ${name} already exists and is not a dump: set dbfilename to another name`,
+    );
   }
 
   async #readHeader(name: string): Promise<Buffer> {

@@ -1,4 +1,4 @@
-/** The elements of a key as a dump has them, and back. */
+/** Converts between a collection's elements and its RDB representation. */
 import type { Element } from '../../model/collections/ordering.ts';
 import { itemsFrom } from '../../model/collections/positions.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
@@ -61,7 +61,7 @@ function streamContents(call: Call, stream: Stream): RdbStream {
   };
 }
 
-/** The elements that a key needs to hold what the dump says. */
+/** The type and elements of a collection restored from a dump. */
 export interface Contents {
   readonly kind: ElementKind;
   readonly elements: readonly (readonly [name: string, value: string])[];

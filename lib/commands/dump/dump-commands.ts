@@ -1,4 +1,7 @@
-/** DUMP and RESTORE: a key in the form of Redis, by which tools move data between servers. */
+/**
+ * DUMP and RESTORE, which use Redis' serialization format so that migration tools can move keys
+ * between servers.
+ */
 import { CodecError } from '../../base/byte-reader.ts';
 import { own } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
@@ -33,13 +36,16 @@ const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
 const busyKey = 'BUSYKEY Target key name already exists.';
 const badData = 'ERR Bad data format';
 
-/** Where no unit of work can run, because members are old or no owner is there, strings go on. */
+/**
+ * Runs the handler in a transaction if possible. If members are too old or no owner is reachable,
+ * it runs without one, which works only for strings.
+ */
 function orForStrings(handler: Handler): Handler {
   return asUnit(handler, firstKey, handler, { travels: true });
 }
 
 function requireUnit(call: Call, key: Buffer, what: string): void {
-  call.ports.cluster.members.requireAll('collections', `${what} of other types than strings`);
+  call.ports.cluster.members.requireAll('collections', `${what} of non-string keys`);
   if (call.unit !== undefined) return;
   refuseApart(call, [{ db: call.session.db, key }], noOwnerOfAll('command'));
 }
@@ -60,7 +66,7 @@ interface Terms {
   readonly isAbsolute: boolean;
 }
 
-/** What IDLETIME and FREQ say is checked, and means nothing here. */
+/** IDLETIME and FREQ are validated but have no effect. */
 function termsOf(args: readonly Buffer[]): Terms {
   const options = new Options(args, 4);
   let [replace, isAbsolute] = [false, false];
@@ -101,7 +107,7 @@ const restore: Handler = (call, args) => {
   });
 };
 
-/** 0: never. */
+/** Returns the absolute expiry time in milliseconds, or 0 for no expiry. */
 function expiryOf(call: Call, text: Buffer, isAbsolute: boolean): number {
   const given = integer64(text, notAnInteger);
   if (given < 0n) throw new RedisError('ERR Invalid TTL value, must be >= 0');
@@ -122,14 +128,15 @@ function valueIn({ ports }: Call, payload: Buffer): RdbValue {
   }
 }
 
-/** A longer dump is taken over in short steps. */
+/** Larger payloads are restored incrementally, so that they do not block other clients. */
 const quickBytes = 64 * 1024;
 /** A dump ends with its CRC-64. */
 const checksumBytes = 8;
 
 /**
- * What a long dump holds; elements have been stored ahead. A script that runs again may come with
- * another dump each time, which is then read in the turn.
+ * Decodes a large payload and, for a collection, stores its snapshot chunks ahead of the commit.
+ * The result is reused when the transaction is retried. If a retried script passes a different
+ * payload, that payload is decoded synchronously.
  */
 function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbValue | Fill {
   const target = { db: call.session.db, key: own(key) };
@@ -169,7 +176,8 @@ function write(
 }
 
 function restoreElements(call: Call, key: Buffer, value: RdbCollection | Fill): Later<number> {
-  // As in Redis, the key is told of as a new one, also if it replaces another.
+  // Delete first so that, as in Redis, a `new` event is published even when an existing key is
+  // replaced.
   void unitOf(call).coordinator.update(call.session.db, key, { kind: 'delete' });
   if ('dot' in value) return replaceByFill(call, key, value, restoreEvent);
   const { kind, elements } = elementsFor(call, value);
@@ -181,7 +189,7 @@ const onKey = { group: 'generic', keys: firstArgument, since: '2.6.0' } as const
 const restoring = {
   ...onKey,
   arity: -4,
-  summary: 'Create a key from the serialized form of Redis',
+  summary: 'Create a key from a value serialized by DUMP',
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   overlaps: true,
   path: 'unit',
@@ -194,14 +202,14 @@ export const dumpCommands: readonly Command[] = [
     name: 'dump',
     arity: 2,
     flags: ['readonly'],
-    summary: 'Get the value of a key in the serialized form of Redis',
+    summary: 'Return the value of a key in the Redis serialization format',
     syntax: 'key',
     overlaps: true,
     path: 'unit',
     handler: orForStrings(dump),
   },
   { ...restoring, name: 'restore', flags: ['write', 'denyoom'] },
-  // What MIGRATE of a Redis Cluster sends.
+  // Redis Cluster nodes send RESTORE-ASKING during MIGRATE.
   {
     ...restoring,
     name: 'restore-asking',

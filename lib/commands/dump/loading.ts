@@ -15,7 +15,10 @@ import { beside, unseen } from './unseen.ts';
 /** How many unsupported keys an error names, and how much of each name it shows. */
 const namedKeysMax = 20;
 const shownKeyBytesMax = 1024;
-/** Keys that are stored at the same time. Their bytes may be as many elements, each a record. */
+/**
+ * Limits on each batch of concurrent RESTOREs. The byte limit is low because a payload can hold
+ * nearly one element per byte, and each element may become a record.
+ */
 const roundKeys = 100;
 const roundBytes = 64 * 1024;
 
@@ -41,7 +44,7 @@ function readOptions(args: readonly Buffer[]): LoadOptions {
   return { choice, replaces, skipsUnsupported };
 }
 
-/** Answers how many keys it has stored. */
+/** Returns the number of keys stored. */
 async function load(call: Call, args: readonly Buffer[], aof?: AofSupport): Promise<Reply> {
   const options = readOptions(args);
   const { ports } = call;
@@ -75,7 +78,9 @@ async function check(
     if ('args' in part) return 'needs replay';
     if (!('key' in part) || hasExpired(ports, part.expireAtMs)) continue;
     if (part.db >= ports.settings.number('databases')) {
-      throw new LoadError(`the file has keys in database ${part.db}: set databases to more`);
+      throw new LoadError(
+        `the file has keys in database ${part.db}: increase the databases setting`,
+      );
     }
     if ('dump' in part || skipsUnsupported) continue;
     unsupported += 1;
@@ -98,7 +103,10 @@ function describeKey({ db, key, unsupportedType }: UnsupportedKey): string {
 
 type Request = readonly (string | Buffer)[];
 
-/** Stores keys in rounds. A round runs to its end, so the count of a failure is exact. */
+/**
+ * Stores keys in batches. A batch always runs to completion, so an error can report exactly how
+ * many keys were loaded.
+ */
 class Loader {
   readonly #call: Call;
   readonly #replaces: boolean;
@@ -176,7 +184,10 @@ class Loader {
     for (const reply of replies) this.#check(reply);
   }
 
-  /** A key with corrupt rows cannot be read, and so not be replaced; but it can be deleted. */
+  /**
+   * RESTORE reads the key first, so it fails if the key has corrupt rows. With REPLACE, delete such
+   * a key and retry.
+   */
   async #restore(db: number, request: Request): Promise<Reply | undefined> {
     const reply = await this.#run(db, 'restore', request);
     const isCorrupt = reply instanceof ErrorReply && reply.code === 'corrupt';
@@ -195,7 +206,7 @@ class Loader {
     return await entry?.run(beside(this.#call, db), words);
   }
 
-  /** What is there already stays; that is no failure. */
+  /** Throws on an error reply, unless it only says that the key or library already exists. */
   #check(reply: Reply | undefined): void {
     if (!(reply instanceof ErrorReply) || reply.code === 'already-exists') return;
     throw this.#interrupted(reply.text);
@@ -212,7 +223,7 @@ export const loadCommand: Command = {
   name: 'dyn.load',
   arity: -1,
   flags: ['write', 'denyoom', 'admin', 'noscript', 'no_multi'],
-  summary: 'Import the dump or append-only file of a Redis from dir',
+  summary: 'Import a Redis dump or append-only file from the data directory',
   syntax: '[RDB | AOF | FILE path] [REPLACE] [SKIPUNSUPPORTED]',
   handler: load,
 };

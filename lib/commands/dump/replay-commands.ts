@@ -146,7 +146,10 @@ const storeCounts = together(
   },
 );
 
-/** Deletes the keys of slots that a cluster node has handed over. `bounds`: inclusive pairs. */
+/**
+ * Deletes the keys of slots that were migrated to another cluster node. `bounds` holds pairs of
+ * first and last slot, inclusive.
+ */
 async function deleteSlots({ coordinator, ports }: Call, bounds: Args): Promise<Reply> {
   const limits = bounds.map((bound) => clampedInteger(bound));
   const isDeleted = (slot: number): boolean =>

@@ -67,7 +67,7 @@ export function addHashCommands(table: ReplayTable, marker: string): void {
   wrap('hdel', 1, remove);
 }
 
-/** `step`: the number of arguments per field. */
+/** `step` is the number of arguments per field. */
 function onFields(step: number, change: FieldChange, read: (args: Args) => FieldRequest): Handler {
   return together(firstKey, (call, args) => {
     const { fields, options } = read(args);

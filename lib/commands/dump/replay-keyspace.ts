@@ -52,7 +52,7 @@ export class ReplayKeyspace {
   scratchDb(db: number): number {
     const mapped = this.#scratchDbs[db];
     if (mapped !== undefined) return mapped;
-    throw new RedisError(`ERR the file uses database ${db}: set databases to more`);
+    throw new RedisError(`ERR the file uses database ${db}: increase the databases setting`);
   }
 
   placeholder(type: string): Buffer {

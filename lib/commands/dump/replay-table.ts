@@ -27,7 +27,7 @@ export class ReplayTable {
 
   handlerOf(name: string): Handler {
     const handler = this.#rows.get(name)?.handler;
-    assert(handler !== undefined, `the table has ${name}`);
+    assert(handler !== undefined, `the command table must contain ${name}`);
     return handler;
   }
 

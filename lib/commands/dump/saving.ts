@@ -1,6 +1,7 @@
 /**
- * SAVE, BGSAVE and LASTSAVE: all data of the ring in a file that Redis reads (redis/rdb/dump-file.ts).
- * Others are served meanwhile, so each key is as it was at some moment since the beginning.
+ * SAVE, BGSAVE and LASTSAVE. A save writes the data of the whole ring to an RDB file
+ * (redis/rdb/dump-file.ts). Clients are served meanwhile, so the dump is not a point-in-time
+ * snapshot: each key is captured at some moment during the save.
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -14,12 +15,15 @@ import { seconds } from '../dump-files/saves.ts';
 import { Options } from '../protocol/arguments.ts';
 import { beside, unseen } from './unseen.ts';
 
-/** So many keys are read together: as many as take so much, if they are like those before. */
+/**
+ * Limits on each batch of keys read. The size of a batch in bytes is estimated from the previous
+ * batch.
+ */
 const togetherMax = 100;
 const togetherBytes = 4 * 1024 * 1024;
-/** What goes to the disk at once. */
+/** Number of bytes buffered before each disk write. */
 const chunkBytes = 256 * 1024;
-/** What PEXPIRETIME answers for a key that is not there. */
+/** The reply of PEXPIRETIME for a missing key. */
 const isMissing = -2;
 
 const save: Handler = (call) => {
@@ -48,10 +52,10 @@ export async function saveAndLog(call: Call): Promise<boolean> {
   const file = settings.text('dbfilename');
   try {
     await write(call);
-    system.log.notice('all data is saved', { file });
+    system.log.notice('saved the dump file', { file });
     return true;
   } catch (error) {
-    system.log.warning('the data could not be saved', { file, error: String(error) });
+    system.log.warning('failed to save the dump file', { file, error: String(error) });
     return false;
   }
 }
@@ -68,7 +72,7 @@ function write(call: Call): Promise<void> {
   });
 }
 
-/** The same bytes in fewer pieces. */
+/** Coalesces small buffers into writes of about `chunkBytes`. */
 async function* chunksOf(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let held: Buffer[] = [];
   let bytes = 0;
@@ -93,7 +97,8 @@ async function* dumpOf(call: Call, id: string): AsyncGenerator<Buffer> {
   yield writer.libraries(libraries);
   for (let db = 0; db < settings.number('databases'); db += 1) {
     const { keys, mayBeMore } = await call.coordinator.counts(db, 'whole ring');
-    // Each walk passes the keys of all databases, and fails if too many of their owners are away.
+    // Skip empty databases: every scan iterates over the keys of all databases, and fails if too
+    // many owners are down.
     if (keys > 0 || mayBeMore === true) yield* keysIn(call, db, writer);
   }
   yield writer.end();
@@ -118,7 +123,9 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
   } while (cursor !== 0n);
 }
 
-/** A transaction is one only if a node owns all its keys. */
+/**
+ * Groups keys by coordinator, because a transaction is atomic only if one node owns all its keys.
+ */
 function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly Buffer[][] {
   const groups = new Map<string, Buffer[]>();
   for (const key of keys) {
@@ -131,7 +138,10 @@ function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly
   return [...groups.values()];
 }
 
-/** Each key with its expiry, as one transaction; those that are gone by now are left out. */
+/**
+ * Reads the serialized value and expiry of each key in one transaction. Keys deleted since the scan
+ * are omitted.
+ */
 async function read(
   call: Call,
   keys: readonly Buffer[],
@@ -153,12 +163,16 @@ async function read(
 
 function commandOf({ commands }: Call, name: string): CommandEntry {
   const entry = commands.named(name);
-  assert(entry !== undefined, `the table has ${name}`);
+  assert(entry !== undefined, `the command table must contain ${name}`);
   return entry;
 }
 
 function failureOf(reply: Reply | undefined): RedisError {
-  return new RedisError(reply instanceof ErrorReply ? reply.text : 'ERR a key could not be read');
+  return new RedisError(
+    reply instanceof ErrorReply
+      ? reply.text
+      : 'ERR the save failed because a key could not be read',
+  );
 }
 
 const common = { group: 'server', since: '1.0.0' } as const;
@@ -169,7 +183,7 @@ export const savingCommands: readonly Command[] = [
     name: 'save',
     arity: 1,
     flags: ['admin', 'noscript', 'no_async_loading', 'no_multi'],
-    summary: 'Write all data to a file that Redis reads',
+    summary: 'Save the data of the whole ring to an RDB file',
     syntax: '',
     handler: save,
   },
@@ -178,7 +192,7 @@ export const savingCommands: readonly Command[] = [
     name: 'bgsave',
     arity: -1,
     flags: ['admin', 'noscript', 'no_async_loading'],
-    summary: 'Begin to write all data to a file that Redis reads',
+    summary: 'Save the data of the whole ring to an RDB file in the background',
     syntax: '[SCHEDULE]',
     takesEffectOnCommit: true,
     handler: bgsave,
@@ -188,7 +202,7 @@ export const savingCommands: readonly Command[] = [
     name: 'lastsave',
     arity: 1,
     flags: ['loading', 'stale', 'fast'],
-    summary: 'Return when all data was last written to a file',
+    summary: 'Return the Unix time of the last successful save',
     syntax: '',
     handler: ({ ports }) => seconds(ports.disk.saves.lastAtMs),
   },

@@ -60,7 +60,7 @@ export const shutdownCommand: Command = {
   arity: -1,
   flags: ['admin', 'noscript', 'loading', 'stale', 'no_multi', 'allow_busy'],
   since: '1.0.0',
-  summary: 'Stop the node cleanly; everything acknowledged is on the disk when it ends',
+  summary: 'Flush all acknowledged writes to disk and stop the node',
   syntax: '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]',
   handler: shutdown,
 };

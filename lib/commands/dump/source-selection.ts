@@ -25,7 +25,7 @@ const manifestBytesMax = 1024 * 1024;
 const headBytes = 1024;
 /** Redis records the creation time of a dump shortly after the fork that fixes its contents. */
 const forkMarginMs = 1000;
-/** No AOF is older than Redis. */
+/** A lower bound on the creation time of any AOF: the year Redis was first released. */
 const firstReleaseMs = Date.UTC(2009, 0);
 const multiPartName = /\.\d+\.(base\.(rdb|aof)|incr\.aof)$/;
 

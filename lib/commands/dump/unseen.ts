@@ -1,11 +1,17 @@
-/** Commands that a command runs for itself: none of them is counted, shown or logged. */
+/**
+ * Contexts for commands that the server runs internally, as in SAVE and DYN.LOAD. These commands do
+ * not appear in statistics, MONITOR or SLOWLOG.
+ */
 import type { Call } from '../core/command.ts';
 import { CommandIndex } from '../core/command.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
 import { Session } from '../session/session.ts';
 
-/** The call, as if another client had it that nothing is told of. */
+/**
+ * Returns a context with its own session, statistics and diagnostics, outside any enclosing
+ * transaction.
+ */
 export function unseen(call: Call): Call {
   const { ports } = call;
   const statistics = new Statistics();
@@ -29,7 +35,10 @@ export function unseen(call: Call): Call {
   };
 }
 
-/** An unseen call on a connection of its own, for what runs beside it. */
+/**
+ * Copies an internal context with a new session on database `db`, so that commands can run
+ * concurrently.
+ */
 export function beside(call: Call, db: number): Call {
   return { ...call, session: sessionIn(call, db) };
 }

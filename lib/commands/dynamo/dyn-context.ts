@@ -1,6 +1,7 @@
 /**
- * DYN.CONTEXT: contexts as such. A context is opaque to clients; these are the few things that one
- * may want to do with it without reading or writing a value.
+ * DYN.CONTEXT: operations on causal contexts. A context is a version vector that is opaque to
+ * clients, so these subcommands fetch, merge, compare and describe contexts without reading or
+ * writing a value.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -19,7 +20,7 @@ import { secondArgument } from '../metadata/command-metadata.ts';
 import { argument, Options } from '../protocol/arguments.ts';
 import { SeenContexts } from '../session/seen-contexts.ts';
 
-const otherKeys = 'BADCONTEXT the contexts are of different keys';
+const otherKeys = 'BADCONTEXT the contexts belong to different keys';
 
 const get: Handler = (call, args) => {
   const { session, coordinator, ports } = call;
@@ -30,7 +31,7 @@ const get: Handler = (call, args) => {
   );
 };
 
-/** Opened, those that have seen nothing left out; all of one key. */
+/** Decodes the contexts and drops empty ones. Throws unless they all belong to the same key. */
 function openAll(call: Call, texts: readonly Buffer[]): readonly OpenedContext[] {
   const opened = texts
     .map((text) => call.ports.keyspace.contexts.open(text))
@@ -76,7 +77,7 @@ export const contextCommand: Command = {
   flags: [],
   group: 'dynamo',
   since: '0.1.0',
-  summary: 'A container for commands on contexts',
+  summary: 'A container for causal context commands',
   syntax: '',
   subcommands: [
     {
@@ -85,7 +86,7 @@ export const contextCommand: Command = {
       arity: 3,
       flags: ['readonly', 'fast'],
       keys: secondArgument,
-      summary: 'Get the context of all that a key has seen',
+      summary: 'Return the current causal context of a key',
       syntax: 'key',
       handler: get,
     },
@@ -93,7 +94,7 @@ export const contextCommand: Command = {
       ...ours,
       name: 'merge',
       arity: -4,
-      summary: 'Make one context that has seen what any of these contexts of one key has seen',
+      summary: 'Merge several contexts of the same key into one that covers them all',
       syntax: 'context context [context ...]',
       handler: merge,
     },
@@ -101,7 +102,7 @@ export const contextCommand: Command = {
       ...ours,
       name: 'compare',
       arity: 4,
-      summary: 'Tell whether the first context is equal, before, after or concurrent to the second',
+      summary: 'Compare two contexts: equal, before, after or concurrent',
       syntax: 'context context',
       handler: compare,
     },
@@ -109,7 +110,7 @@ export const contextCommand: Command = {
       ...ours,
       name: 'describe',
       arity: 3,
-      summary: 'Show the actors that a context has seen and the time of the latest write of each',
+      summary: 'List the actors in a context and the time of the latest write by each',
       syntax: 'context',
       handler: describe,
     },
@@ -119,7 +120,7 @@ export const contextCommand: Command = {
       flags: ['noscript', 'fast'],
       group: 'dynamo',
       since: '0.1.0',
-      summary: 'Let this connection remember the contexts of its keys and write with them',
+      summary: 'Track contexts on this connection and apply them to its writes automatically',
       syntax: 'ON | OFF',
       handler: track,
     },

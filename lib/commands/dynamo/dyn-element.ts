@@ -1,6 +1,6 @@
 /**
- * DYN.GET and DYN.EXPLAIN of one element of a collection: `key FIELD name`. It has no context that
- * a client could put back, because every write to an element replaces all that it has.
+ * The `key FIELD name` form of DYN.GET and DYN.EXPLAIN, which inspects one element of a collection.
+ * No context is returned, because a write to an element always supersedes all its siblings.
  */
 import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -19,9 +19,12 @@ import { scoreReply } from '../sorted-set/replies.ts';
 import { entryName, readEntry } from '../stream/stream-elements.ts';
 import { readId } from '../stream/stream-id.ts';
 
-/** How clients name the elements of a kind, and how one of the values is shown. */
+/** How clients identify an element of one collection type, and how its value is returned. */
 interface Form {
-  /** The name under which it is stored; undefined: there is none. `elements`: if at hand. */
+  /**
+   * Converts the FIELD argument to the stored element name, or undefined if there is no such
+   * element. `elements` is passed if the collection is loaded.
+   */
   readonly nameOf: (word: Buffer, elements?: KeyElements) => string | undefined;
   readonly show: (value: string, name: string) => Reply;
 }
@@ -36,7 +39,10 @@ const forms: { readonly [kind in ElementKind]: Form } = {
 
 function nameOfItem(index: Buffer, items?: KeyElements): string | undefined {
   if (items !== undefined) return itemAt(items, index)?.name;
-  throw new RedisError('ERR the items of a list have no names: leave FIELD out, they lie together');
+  throw new RedisError(
+    'ERR list elements have no names; omit FIELD, since they are stored on the same ' +
+      'nodes as the key',
+  );
 }
 
 /** Whether the arguments of DYN.GET or DYN.EXPLAIN are `key FIELD name`. */
@@ -48,10 +54,13 @@ function kindOf(shown: Visible | undefined): ElementKind {
   if (shown === undefined) throw new RedisError('ERR no such key');
   const kind = elementsIn(shown);
   if (kind !== undefined) return kind;
-  throw new RedisError('WRONGTYPE the key holds a string, which has no elements: leave FIELD out');
+  throw new RedisError('WRONGTYPE the key holds a string, which has no elements; omit FIELD');
 }
 
-/** Other members run the request, or look for the element, so all have to know of it. */
+/**
+ * Requires all members to support FIELD, because any of them may run the request or look up the
+ * element.
+ */
 function onceAllCan<T>(run: (call: Call, args: readonly Buffer[]) => T): typeof run {
   return (call, args) => {
     const command = argument(args, 0).toString().toUpperCase();
@@ -73,7 +82,7 @@ export const getElement: Handler = onceAllCan(
   }),
 );
 
-/** One owner is enough to tell the kind, so that it answers while others are away. */
+/** Reads the key's type with R = 1, so that the command works while other owners are down. */
 export const explainElement: (call: Call, args: readonly Buffer[]) => Later<Explanation> =
   onceAllCan(({ coordinator, session: { db } }, args) => {
     const [key, word] = [own(argument(args, 1)), own(argument(args, 3))];

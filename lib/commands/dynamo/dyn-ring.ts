@@ -1,4 +1,4 @@
-/** DYN.RING: the members of the ring, the owners of a key, and changes of both. */
+/** DYN.RING: reports the ring's members and a key's owners, and changes membership and weights. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
@@ -102,13 +102,13 @@ function plannedChange(args: readonly Buffer[]): PlannedChange {
 function weightOf(text: Buffer): number {
   const value = Number(text.toString());
   if (!Number.isInteger(value) || value < 1 || value > weightMax) {
-    throw new RedisError(`ERR weight must be 1 to ${weightMax}`);
+    throw new RedisError(`ERR weight must be between 1 and ${weightMax}`);
   }
   return value;
 }
 
 const portMax = 65_535;
-/** The limit of the directive `weight`. */
+/** Matches the maximum of the `weight` directive. */
 const weightMax = 1000;
 
 const ours = { group: 'dynamo', since: '0.1.0' } as const;
@@ -119,7 +119,7 @@ export const ringCommand: Command = {
   name: 'dyn.ring',
   arity: -2,
   flags: [],
-  summary: 'A container for commands on the ring',
+  summary: 'A container for ring management commands',
   syntax: '',
   subcommands: [
     {
@@ -137,7 +137,7 @@ export const ringCommand: Command = {
       arity: 3,
       flags: ['readonly', 'fast'],
       keys: secondArgument,
-      summary: 'Name the owners of a key in preference order',
+      summary: 'List the owners of a key in preference order',
       syntax: 'key',
       overlaps: true,
       handler: owners,
@@ -147,7 +147,7 @@ export const ringCommand: Command = {
       name: 'plan',
       handler: plan,
       arity: -4,
-      summary: 'Show what a change of the ring would move, without doing it',
+      summary: 'Preview the partition transfers that a ring change would cause',
       syntax: 'LEAVE node | REMOVE node | WEIGHT node weight | JOIN name [weight] [zone]',
     },
     {
@@ -155,7 +155,7 @@ export const ringCommand: Command = {
       name: 'join',
       handler: join,
       arity: 4,
-      summary: 'Let this empty node join a ring',
+      summary: 'Add this empty node to an existing ring',
       syntax: 'host peer-port',
     },
     {
@@ -163,7 +163,7 @@ export const ringCommand: Command = {
       name: 'leave',
       handler: leave,
       arity: -2,
-      summary: 'Hand the partitions of a node over and let it leave',
+      summary: 'Transfer the partitions of a node to other members, then remove it',
       syntax: '[node]',
     },
     {
@@ -171,7 +171,7 @@ export const ringCommand: Command = {
       name: 'weight',
       handler: weight,
       arity: 4,
-      summary: 'Change the share of a node',
+      summary: 'Change the relative share of partitions that a node owns',
       syntax: 'node weight',
     },
     {
@@ -179,7 +179,7 @@ export const ringCommand: Command = {
       name: 'remove',
       handler: remove,
       arity: -3,
-      summary: 'Give a dead node up',
+      summary: 'Permanently remove a dead node from the ring',
       syntax: 'node [FORCE]',
     },
     helpSubcommand('dynamo', '0.1.0'),

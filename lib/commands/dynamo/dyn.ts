@@ -1,6 +1,7 @@
 /**
- * What Redis cannot show: every sibling of a key with the context to settle them, writes that carry
- * a context of the client's, the quorum of a connection, and where a key lies.
+ * The DYN commands, which expose Dynamo features that Redis lacks: reading a key's siblings and
+ * causal context, writing with a context to resolve conflicts, per-connection quorums, and key
+ * placement.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -33,7 +34,7 @@ import { contextCommand } from './dyn-context.ts';
 import { explainElement, getElement, namesElement } from './dyn-element.ts';
 import { ringCommand } from './dyn-ring.ts';
 
-/** `R n` or `W n`: at most as many as there are replicas. */
+/** Parses the value of an `R n` or `W n` option, which must be between 1 and N. */
 function replicaCount(call: Call, letter: 'R' | 'W', text: Buffer): number {
   const { n } = call.coordinator.quorum(call.session.db);
   return integerWithin(text, 1, n, `ERR ${letter} must be between 1 and ${n}`);
@@ -69,7 +70,10 @@ function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => st
   return [seal(record.vv), live.map(({ bytes }) => bytes)];
 }
 
-/** Makes contexts of this key, also when the request's bytes are gone. */
+/**
+ * Returns a function that encodes a version vector as a context for this key. The key is copied, so
+ * the function can outlive the request buffer.
+ */
 function sealerOf(call: Call, key: Buffer): (vv: VersionVector) => string {
   const { db } = call.session;
   const kept = own(key);
@@ -104,7 +108,7 @@ function withW(w: number | undefined): { readonly w?: number } {
   return w === undefined ? {} : { w };
 }
 
-/** `key context`; the answer is the context of all that the key has now seen. */
+/** Writes using the request's `key context` arguments, and replies with the key's new context. */
 function putWithContext(
   call: Call,
   args: readonly Buffer[],
@@ -162,7 +166,7 @@ function explained({ slot, partition, layout, owners, hints }: Explanation): Rep
   ]);
 }
 
-/** From the table: each command, or each of its subcommands, with its grammar and meaning. */
+/** Lists the syntax and summary of every DYN command and subcommand in the command table. */
 const dynHelp: Handler = (call) => {
   const lines = ['DYN.<command> [<arg> [value] [opt] ...]. Commands are:'];
   for (const { row } of call.commands.entries) {
@@ -186,8 +190,8 @@ export const dynCommands: readonly Command[] = [
     arity: -2,
     flags: ['readonly', 'fast'],
     summary:
-      'Get every live sibling of a key, newest first, and the context that has seen them; or ' +
-      'those of one element of a collection',
+      'Return the context and live siblings of a key, newest first, or the siblings of one ' +
+      'collection element',
     syntax: 'key [FIELD name | [R n] [LOCAL]]',
     path: pathOfGet,
     handler: dynGet,
@@ -197,7 +201,7 @@ export const dynCommands: readonly Command[] = [
     name: 'dyn.put',
     arity: -4,
     flags: ['write', 'denyoom', 'fast'],
-    summary: 'Set a value in place of the siblings that the context has seen',
+    summary: 'Write a value that supersedes the siblings covered by the context',
     syntax:
       'key context value [W n] [EX seconds | PX milliseconds | EXAT unix-time-seconds | ' +
       'PXAT unix-time-milliseconds]',
@@ -209,7 +213,7 @@ export const dynCommands: readonly Command[] = [
     name: 'dyn.del',
     arity: -3,
     flags: ['write', 'fast'],
-    summary: 'Remove exactly the siblings that the context has seen',
+    summary: 'Delete only the siblings covered by the context',
     syntax: 'key context [W n]',
     path: 'context',
     handler: dynDel,
@@ -219,7 +223,7 @@ export const dynCommands: readonly Command[] = [
     name: 'dyn.version',
     arity: 2,
     flags: ['readonly', 'fast'],
-    summary: 'Get a text that is another one once the key, or an element of it, has changed',
+    summary: 'Return a version token that changes whenever the key or one of its elements changes',
     syntax: 'key',
     path: 'unit',
     handler: version,
@@ -230,7 +234,7 @@ export const dynCommands: readonly Command[] = [
     name: 'dyn.quorum',
     arity: -1,
     flags: ['noscript', 'fast'],
-    summary: 'Set and show how many replicas this connection waits for',
+    summary: 'Get or set the read and write quorums of this connection',
     syntax: '[R n] [W n]',
     handler: dynQuorum,
   },
@@ -240,9 +244,7 @@ export const dynCommands: readonly Command[] = [
     name: 'dyn.explain',
     arity: -2,
     flags: ['readonly'],
-    summary:
-      'Show where a key, or one element of it, lies, what its owners hold of it, and the hints ' +
-      'for it',
+    summary: 'Show the placement, replica versions and pending hints of a key or element',
     syntax: 'key [FIELD name]',
     handler: dynExplain,
   },

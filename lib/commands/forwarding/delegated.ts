@@ -1,20 +1,25 @@
 /**
- * Batches that another node runs, because it is the first healthy owner of all their keys: only
- * there are they isolated. The whole batch travels, with what WATCH saw; the peer rechecks that and
- * runs the commands as its own EXEC. MSETNX travels as a batch of one.
+ * Forwards a batch of commands to the coordinator of its keys, the only node that can run the batch
+ * in isolation. The request includes the versions recorded by WATCH. The peer rechecks them and
+ * runs the commands as a local EXEC. A single command such as MSETNX is sent as a batch of one.
  *
- * One hop: what a peer has sent is run here, whichever node is the owner by now.
+ * A batch makes at most one hop: the receiver never forwards it, even if ownership has changed.
  *
- *   request   u8 db | varint r | varint w (0: the default) | varint count of what is watched
- *             | (u8 db, key, version) each | varint commands | (varint arguments, each) each
- *             | u8 1: only the first of them may be run, 2: all of them, and the sender counts them
- *             | name and rules of a user that may not do everything, where scripts are among them
- *   answer    the reply of EXEC (redis/resp/reply-codec.ts)
- *             | if 4 was added to the request's last u8: varint count | each key that was read
- *             | the label of each parcel for the client (replication/transactions/parcels.ts)
+ *   request   u8 db | varint r | varint w (0 means the default)
+ *             | varint watched key count | (u8 db, key, version) for each
+ *             | varint command count | (varint argument count, arguments) for each
+ *             | optional u8 flags
+ *             | name and ACL rules of a restricted user, if the batch contains scripts
+ *   flags     1: the receiver may run only a prefix of the batch; the sender counts it
+ *             2: the receiver runs the whole batch; the sender counts it
+ *             4 (added to the above): report the keys that were read
+ *   reply     the reply of EXEC (redis/resp/reply-codec.ts)
+ *             | with flag 4: varint count | each key that was read
+ *             | the label of each unacknowledged pop (replication/transactions/parcels.ts)
  *
- * Keys, versions, arguments, rules and labels have their length before them. What a client asks for
- * was checked where it is connected; what its scripts do is checked where they run.
+ * Keys, versions, arguments, rules and labels are length-prefixed. ACL permissions for a client's
+ * commands are checked on the node it is connected to. Commands called by scripts are checked on
+ * the node that runs the script.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
@@ -47,11 +52,17 @@ const reportsReadsFlag = 4;
 interface Batch {
   readonly watched: readonly Watched[];
   readonly commands: readonly (readonly Buffer[])[];
-  /** See `Session.queueMayStop`. The sender counts them too. */
+  /**
+   * Allows the receiver to run only a prefix of the batch; see `Session.queueMayStop`. Implies
+   * `isCounted`.
+   */
   readonly mayStop?: boolean | undefined;
-  /** The sender counts them in its statistics; else they are counted where they run. */
+  /**
+   * True if the sender counts the commands in its statistics. Otherwise the executing node counts
+   * them.
+   */
   readonly isCounted?: boolean | undefined;
-  /** The rules for what its scripts do; left out: they may do everything. */
+  /** The ACL rules that apply to the batch's scripts. If omitted, scripts are unrestricted. */
   readonly rules?: string | undefined;
 }
 
@@ -59,18 +70,18 @@ interface DelegatedBatch extends Batch {
   readonly db: number;
   readonly r: number | undefined;
   readonly w: number | undefined;
-  /** The answer lists the keys that were read (see `writeReadKeys`). */
+  /** If true, the reply lists the keys that were read (see `writeReadKeys`). */
   readonly reportsReads?: boolean;
 }
 
 /**
- * Has the peer run the batch; its answer is that of EXEC. If the peer has not begun it, or does not
- * answer one that only reads, it goes to where it is to be run now.
+ * Forwards the batch to a peer and returns its EXEC reply. The batch is rerouted to the current
+ * coordinator if the peer never started it, or if it is read-only and the peer did not reply.
  */
 export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Reply> {
   const { db, r, w } = call.session;
   const rules = rulesForScripts(call, batch);
-  // Older members would not know what that means.
+  // Older members do not understand this flag.
   const isCounted = batch.isCounted === true && call.ports.cluster.members.allCan('script-lines');
   const { watched, commands, mayStop } = batch;
   const reportsReads = prepareTracking(call, commands, isCounted);
@@ -105,20 +116,23 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
   });
 }
 
-/** Members of older versions would let a script do everything. */
+/**
+ * Returns the ACL rules to send with a restricted user's scripts. Throws if any member is too old
+ * to enforce them.
+ */
 function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): string | undefined {
   const { user } = session;
   if (user?.limits === undefined) return undefined;
   if (!batch.commands.some((args) => ownNames.find(args)?.isScript)) return undefined;
-  ports.cluster.members.requireAll('users', 'a script of a user with limits');
+  ports.cluster.members.requireAll('users', 'a script run by a restricted user');
   if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
-    ports.cluster.members.requireAll('database-acls', 'a script of a user with a db= rule');
+    ports.cluster.members.requireAll('database-acls', 'a script run by a user with a db= rule');
   }
   // Members without that capability also mistake byte 0xA0 in a selector for a space.
   if (user.limits.selectors.length > 1 && user.permissions.includes('\xa0')) {
     ports.cluster.members.requireAll(
       'database-acls',
-      'a script of a user with non-ASCII selectors',
+      'a script run by a user with non-ASCII selectors',
     );
   }
   return user.permissions;
@@ -135,7 +149,9 @@ interface Sending {
   readonly ticket: Ticket;
 }
 
-/** `times`: how often it may still be sent anew. */
+/**
+ * Reroutes the batch if the attempt fails with a retryable error, at most `retriesLeft` more times.
+ */
 function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<Buffer> {
   sending.call.ports.cluster.holdBack.watch(sending.ticket, answer);
   if (!isLater(answer) || times === 0) return answer;
@@ -155,8 +171,9 @@ function onlyReads({ call, body }: Sending): boolean {
 }
 
 /**
- * In its turn, to where it is to be run by then. `error`: what it fails with if it is not sent;
- * `apart`: where it goes if no node can run it as a unit.
+ * Waits for the batch's position in the reroute queue, then sends it to the current coordinator.
+ * Fails with `error` if it cannot be sent. `crossShardPeer` is the destination if no single node
+ * owns all the keys.
  */
 function sendLater(
   sending: Sending,
@@ -181,7 +198,7 @@ function sendLater(
   return ports.cluster.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
 }
 
-/** The session in which a batch of another node runs. */
+/** Creates the session in which a forwarded batch runs. */
 export function sessionOfPeer({ system }: Pick<Ports, 'system'>): Session {
   const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
   session.authenticated = true;
@@ -196,7 +213,7 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
 function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
   const { notifier, ports, session } = call;
   try {
-    const reader = new ByteReader('an answer', copied(body));
+    const reader = new ByteReader('a reply', copied(body));
     const reply = readReply(reader, ports.health.goesOn);
     if (watch !== undefined) {
       const keys = listOf(reader, () => reader.bytes(reader.varint()));
@@ -210,12 +227,15 @@ function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatc
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(
-      `UNCERTAIN the answer of the coordinator cannot be read: ${error.message}`,
+      `UNCERTAIN the reply from the coordinator cannot be read: ${error.message}`,
     );
   }
 }
 
-/** The other side: fills the fresh session of `call` and runs EXEC on it. The body is borrowed. */
+/**
+ * Executes a forwarded batch by loading it into the new session of `call` and running EXEC. `body`
+ * is valid only during this tick.
+ */
 export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   const { session, ownNames } = call;
   const batch = decodeBatch(copied(body));
@@ -232,7 +252,7 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
     session.watched.set(keyText(watched.db, watched.key), watched);
   }
   const exec = ownNames.find(execRequest);
-  assert(exec !== undefined, 'the table has EXEC');
+  assert(exec !== undefined, 'the command table must contain EXEC');
   return after(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
     return after(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
@@ -254,7 +274,9 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   return writer.done();
 }
 
-/** The sender has checked the same, by its version of the table. */
+/**
+ * Validates the command again, because the sender may run a release with a different command table.
+ */
 function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
   const entry = commands.find(args);
   if (entry === undefined || !(entry.row.ofMembers || isOfRing({ entry, args }))) {
@@ -264,7 +286,10 @@ function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedC
   return { entry, args };
 }
 
-/** Whether the command means the same on every node: it speaks of keys, and of nothing else. */
+/**
+ * True if the command depends only on its keys, not on node or connection state, so any node can
+ * run it.
+ */
 export function mayTravel({ entry, args }: QueuedCommand): boolean {
   const { keys, keyCountAt, keysBehind } = entry.row;
   return (keys ?? keyCountAt ?? keysBehind) !== undefined && entry.pathOf(args) !== 'local';
@@ -275,7 +300,10 @@ const ofAllKeys = new Set([
   ...['publish', 'spublish'],
 ]);
 
-/** As `mayTravel`, with those that name no key, but act on the ring or on the commands behind. */
+/**
+ * Like `isForwardable`, but also true for keyless commands that affect the whole ring (FLUSHDB,
+ * PUBLISH) or later commands in the batch (SELECT).
+ */
 export function isOfRing(command: QueuedCommand): boolean {
   const { row, fullName } = command.entry;
   return mayTravel(command) || row.group === 'scripting' || ofAllKeys.has(fullName);
@@ -300,7 +328,7 @@ export function encodeBatch(batch: DelegatedBatch): Buffer {
   return writer.done();
 }
 
-/** Keys and arguments are views of `source`. */
+/** The returned keys and arguments share memory with `source`. */
 export function decodeBatch(source: Buffer): DelegatedBatch {
   const reader = new ByteReader('a batch', source);
   const text = () => reader.bytes(reader.varint());
@@ -336,7 +364,7 @@ function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
 }
 
 // Client-side caching for scripts and transactions that another node executes. Only that node knows
-// which keys were read, so it lists them in its answer, and the client's node tracks them.
+// which keys were read, so it lists them in its reply, and the client's node tracks them.
 
 /**
  * Returns true if the executing node has to report the keys that it reads. Older members cannot, so

@@ -1,7 +1,7 @@
 /**
- * What members of the first release can do with keys. A transaction may run at such a member, or be
- * changed there key by key: what it does not know would fail between commands that are done. So the
- * transaction is refused before it begins, until all members are newer.
+ * The key commands that release 5394cea supports. During a rolling upgrade, a transaction may run
+ * on such a member, either whole or key by key. An unsupported command would then fail after others
+ * had been applied, so these transactions are rejected up front until all members are upgraded.
  */
 
 import type { QueuedCommand } from '../core/command.ts';
@@ -24,12 +24,15 @@ function nameOf({ entry }: QueuedCommand): string {
   return entry.fullName.split('|')[0] ?? '';
 }
 
-/** Such a command needs no unit of work for a string. */
+/**
+ * True if release 5394cea supports the command. These commands can operate on strings without a
+ * transaction.
+ */
 export function isOfFirstRelease(command: QueuedCommand): boolean {
   return known.has(nameOf(command));
 }
 
-/** Throws if a member does not know what is queued. */
+/** Throws EXECABORT if any member does not support one of the queued commands. */
 export function refuseUnknownToMembers(
   { members, severalMembers }: Pick<ClusterPort, 'members' | 'severalMembers'>,
   queue: readonly QueuedCommand[],

@@ -1,4 +1,7 @@
-/** Collections under another name. Large ones are copied ahead (commands/collections/filling.ts). */
+/**
+ * Copies a collection to another key for COPY, RENAME and MOVE. Large collections are written as a
+ * snapshot ahead of the commit (commands/collections/filling.ts).
+ */
 import { after, type Later } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { unconditionally } from '../../model/strings/update.ts';
@@ -14,8 +17,8 @@ import { refuseApart } from '../transactions/apart.ts';
 import { unitOf } from '../transactions/together.ts';
 
 const apart =
-  'CROSSSLOT no node owns both keys: a hash, set, sorted set, list or stream can be renamed or ' +
-  'copied where both have one {hash tag} in their names';
+  'CROSSSLOT no node owns both keys: to rename or copy a hash, set, sorted set, list ' +
+  'or stream, give both keys the same {hash tag}';
 
 export interface Copying {
   readonly from: Key;
@@ -26,7 +29,7 @@ export interface Copying {
   readonly events: readonly KeyEvent[];
 }
 
-/** False: the target had to be free, and is not. */
+/** Returns false if `onlyIfAbsent` is set and the target exists. */
 export function copyElements(call: Call, copying: Copying): Later<boolean> {
   const { unit } = call;
   if (unit === undefined) return refuseApart(call, [copying.from, copying.to], apart);
@@ -48,18 +51,27 @@ export function copyElements(call: Call, copying: Copying): Later<boolean> {
   });
 }
 
-/** So many are copied in one turn sooner than a second time ahead. */
+/** Up to this many elements, a synchronous copy is faster than a second snapshot attempt. */
 const quickMax = 10_000;
-/** Where they change so quickly that a copy is old before it is made. */
+/**
+ * Limits the snapshot attempts when the source changes so fast that each copy is stale before it
+ * completes.
+ */
 const triesMax = 3;
 
-/** What the unit has made itself is usually made anew in each run, so no copy ahead fits it. */
+/**
+ * A source that the transaction itself created gets fewer attempts. It is usually recreated on
+ * every retry, which invalidates the snapshot.
+ */
 function triesFor({ size, isRenewed }: KeyElements): number {
   if (size <= quickMax) return isRenewed ? 0 : 1;
   return isRenewed ? 1 : triesMax;
 }
 
-/** False: none of the copies was of use. */
+/**
+ * Copies the source as a snapshot without blocking other clients. Returns false if no attempt
+ * produced a usable copy.
+ */
 function copyAhead(
   call: Call,
   { from, to }: Copying,
@@ -76,7 +88,8 @@ function copyAhead(
       await storeAhead(call, to, fill, destination.crates, copy.elements.make());
       return { copy, fill };
     });
-    // The unit may run again, and the source change until then.
+    // Keep the copy open until commit, because the source may change before a retry of the
+    // transaction.
     unit.onCommit(() => copy.elements.end());
     if (target.takeCopy(copy, fill, source)) return true;
   }

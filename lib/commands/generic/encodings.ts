@@ -1,6 +1,7 @@
 /**
- * The encoding in which Redis 7.0 would keep a collection of these elements, by its own limits.
- * Nothing here is stored in that way; tools and tests ask for it.
+ * Computes the encoding that Redis 7.0 would use for a collection, given the configured size
+ * limits. This server does not use these encodings, but tools and tests query them with OBJECT
+ * ENCODING.
  */
 import { fromMapKey } from '../../base/bytes.ts';
 import type { Element } from '../../model/collections/ordering.ts';
@@ -8,7 +9,7 @@ import { parseInt64 } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Settings } from '../settings/settings.ts';
 
-/** Looks at no more elements than a compact encoding may have. */
+/** Inspects elements only if the collection is small enough for a compact encoding. */
 export function encodingOf(elements: KeyElements, settings: Settings): string {
   const isShort = (type: 'hash' | 'zset', texts: (element: Element) => readonly string[]) => {
     const bytesMax = settings.number(`${type}-max-listpack-value`);

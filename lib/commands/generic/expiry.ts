@@ -1,6 +1,6 @@
 /**
- * Times to live. An expiry is an absolute instant, chosen here, once, from this node's wall clock;
- * one in the past deletes. Conditions are checked where the key lives.
+ * Expiry and TTL commands. A TTL is converted to an absolute time once, using this node's wall
+ * clock, and a time in the past deletes the key. The key's coordinator evaluates NX, XX, GT and LT.
  */
 import { after, shaped } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
@@ -15,7 +15,7 @@ import {
   Options,
 } from '../protocol/arguments.ts';
 
-/** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT. */
+/** Creates the handler for EXPIRE, PEXPIRE, EXPIREAT or PEXPIREAT. */
 function expireBy(form: ExpiryForm, command: string): Handler {
   return (call, args) => {
     const condition = expireCondition(args);
@@ -52,7 +52,10 @@ const persist: Handler = (call, args) =>
 const missing = -2;
 const withoutExpiry = -1;
 
-/** TTL, PTTL, EXPIRETIME and PEXPIRETIME; `told` converts the expiry into the reply. */
+/**
+ * Creates the handler for TTL, PTTL, EXPIRETIME or PEXPIRETIME. `toReply` converts the expiry time
+ * to the reply.
+ */
 function toldExpiry(told: (expireAtMs: number, nowMs: number) => number): Handler {
   return (call, args) => {
     const shape = (shown: Visible | undefined): number => {

@@ -1,7 +1,7 @@
 /**
- * OBJECT and MEMORY USAGE. Tools use them, so the answers are those of Redis as far as possible: a
- * value here has no encoding and no access time, so the encoding is the one that Redis would choose
- * for what is there now, and the idle time is 0.
+ * OBJECT and MEMORY USAGE, which imitate Redis as closely as possible for the tools that use them.
+ * This server has no encodings or access times, so it reports the encoding that Redis would choose
+ * for the current value and an idle time of 0.
  */
 import { RedisError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
@@ -23,19 +23,20 @@ const embeddedBytesMax = 44;
 /** Redis shares the objects of integers below this, and reports `sharedReferences` for them. */
 const sharedIntegers = 10_000n;
 const sharedReferences = 2 ** 31 - 1;
-/** The bytes of a stored key beside the client's key: slot, hash, db and length. */
+/** Bytes that a storage key adds to the key name: slot, hash, database and length. */
 const storedKeyOverheadBytes = 8;
 
 const noFrequency =
   'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that ' +
   'when switching between policies at runtime LRU and LFU data will take some time to adjust.';
-/** The answer where such a policy has been selected. */
+/** The error for OBJECT FREQ when an LFU policy is configured. */
 const neverCounted =
-  'ERR access frequency is not tracked, because no key is ever evicted: MONITOR shows what is used';
+  'ERR access frequency is not tracked, because no key is ever evicted; use MONITOR to ' +
+  'see which keys are accessed';
 
 /**
- * Answers a fact about a string, or about a collection; null if there is none. `ofElements` is a
- * unit of work, which strings do without.
+ * Creates an OBJECT handler that dispatches on the key's type and returns null for a missing key.
+ * Only `forCollection` may need a transaction.
  */
 function factOf(ofString: (bytes: Buffer) => Reply, ofElements: Handler): Handler {
   return (call, args) => {
@@ -76,9 +77,12 @@ const frequency: Handler = (call, args) =>
     throw new RedisError(policy.endsWith('-lfu') ? neverCounted : noFrequency);
   });
 
-/** How many elements are weighed; Redis does the same. */
+/** Number of elements that MEMORY USAGE samples by default, as in Redis. */
 const samplesDefault = 5;
-/** What the record of an element has beside its name and value: dots, stamps, a checksum. */
+/**
+ * Bytes that an element's record takes in addition to its name and value: dots, timestamps and a
+ * checksum.
+ */
 const elementOverheadBytes = 40;
 
 function samplesOf(args: readonly Buffer[]): number {
@@ -106,7 +110,7 @@ const usage: Handler = (call, args) => {
   });
 };
 
-/** The size of all elements, by the average of some. */
+/** Estimates the total size of a collection's elements from a sample. */
 const elementsUsage = onElements((elements, _, args) => {
   const most = samplesOf(args);
   const keyBytes = storedKeyOverheadBytes + argument(args, 2).length;
@@ -120,7 +124,10 @@ const elementsUsage = onElements((elements, _, args) => {
   return Math.round((bytes * elements.size) / samples);
 });
 
-/** Not overlapping: they look first at the key, then at its elements. */
+/**
+ * These commands read the key and its elements in separate steps, so they must not run concurrently
+ * with other commands in a pipeline.
+ */
 const onKey = { flags: ['readonly'], keys: secondArgument, group: 'generic' } as const;
 
 export const inspectionCommands: readonly Command[] = [
@@ -200,7 +207,7 @@ export const inspectionCommands: readonly Command[] = [
         flags: [],
         group: 'server',
         since: '4.0.0',
-        summary: 'Give back memory, which happens by itself',
+        summary: 'Do nothing: memory is released automatically',
         syntax: '',
         handler: () => new SimpleString('OK'),
       },

@@ -1,4 +1,4 @@
-/** DEL, UNLINK, EXISTS, TOUCH and TYPE: one operation for each key named. */
+/** DEL, UNLINK, EXISTS, TOUCH and TYPE. Each key in a request is a separate operation. */
 import { after } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
@@ -17,7 +17,7 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0);
 }
 
-/** DEL and UNLINK; answers how many keys existed. */
+/** DEL and UNLINK. Returns the number of keys that existed. */
 const del: Handler = (call, args) => {
   if (args.length === 2) return after(remove(call, argument(args, 1)), oneIfShown);
   return after(
@@ -26,7 +26,7 @@ const del: Handler = (call, args) => {
   );
 };
 
-/** EXISTS and TOUCH; answers how many keys exist. A key named twice counts twice. */
+/** EXISTS and TOUCH. Returns the number of keys that exist, counting a repeated key each time. */
 const exists: Handler = (call, args) => {
   if (args.length === 2) return after(lookUpAny(call, argument(args, 1)), oneIfShown);
   return after(

@@ -1,8 +1,8 @@
 /**
- * A value under another name: RENAME, MOVE and COPY, each a unit of work. Where no node owns both
- * keys there is no atomic step: the target is written first, and only when that has succeeded is
- * the source deleted, with the context that was read. A crash between leaves the value twice, never
- * not at all; a write to the source in between survives.
+ * RENAME, MOVE and COPY, which normally run as transactions. If no node owns both keys, the command
+ * is not atomic: it writes the target and, once that succeeds, deletes the source using the context
+ * that it read. A crash between the steps may duplicate the value but cannot lose it, and a
+ * concurrent write to the source survives.
  */
 import { own } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
@@ -34,11 +34,14 @@ const moveEvents = [keyEvents.moveFrom, keyEvents.moveTo] as const;
 interface Source {
   readonly from: Key;
   readonly shown: Visible;
-  /** The context to delete it with. */
+  /** The version vector that was read, so that the delete spares concurrent writes. */
   readonly seen: VersionVector;
 }
 
-/** What a reader sees of the source; undefined: nothing. Keeps no borrowed bytes. */
+/**
+ * Reads the source's current value and context, or returns undefined if it is missing. The result
+ * holds no borrowed buffers.
+ */
 function readSource(call: Call, key: Buffer): Later<Source | undefined> {
   const { session, coordinator } = call;
   const from = { db: session.db, key: own(key) };
@@ -49,7 +52,7 @@ function readSource(call: Call, key: Buffer): Later<Source | undefined> {
   });
 }
 
-/** False: the target had to be free, and is not. */
+/** Returns false if `onlyIfAbsent` is set and the target exists. */
 function writeTarget(
   call: Call,
   target: Key,
@@ -64,13 +67,13 @@ function writeTarget(
   }
   const change: Update = { kind: 'set', bytes, expireAtMs };
   const conditional: Update = onlyIfFree ? { ...change, condition: 'nx' } : change;
-  // What was there before is removed, so the name is always new.
+  // An existing target counts as deleted first, so the `new` event is always published.
   const told = [keyEvents.new, ...events];
   const written = update(call, target.key, conditional, target.db, told);
   return after(written, ({ applied }) => applied);
 }
 
-/** Writes the target, then deletes the source; false if nothing was done. */
+/** Writes the target, then deletes the source. Returns false if the target was not written. */
 function transfer(
   call: Call,
   source: Source,
@@ -100,16 +103,20 @@ function removeSource(call: Call, { from, shown, seen }: Source, event: KeyEvent
   return removed;
 }
 
-/** A refusal is none any more: the target is there */
+/** Converts a rejected delete to UNCERTAIN, because the target has already been written. */
 function withTargetWritten(error: unknown): unknown {
   const isRefusal = error instanceof RedisError || error instanceof StoreError;
   if (!isRefusal || hasCode(error, 'uncertain')) return error;
   return new RedisError(
-    `UNCERTAIN the target was written, the source could not be deleted: ${errorReply(error).text}`,
+    'UNCERTAIN the target was written, but the source could not be deleted: ' +
+      `${errorReply(error).text}`,
   );
 }
 
-/** RENAME and RENAMENX, and how each tells whether the name was changed. */
+/**
+ * Creates the handler for RENAME or RENAMENX. `toReply` builds the reply from whether the key was
+ * renamed.
+ */
 function renameBy(onlyIfFree: boolean, told: (changed: boolean) => Reply): Handler {
   return (call, args) => {
     const target = { db: call.session.db, key: own(argument(args, 2)) };
@@ -158,12 +165,14 @@ function oneIfDone(done: boolean): number {
   return done ? 1 : 0;
 }
 
-/** At the first owner of the new name. */
+/** Runs a two-key command as a transaction on the coordinator of the destination key. */
 function betweenKeys(handler: Handler): Handler {
   return asUnit(handler, firstTwoKeys, handler, { targetOf: (args) => argument(args, 2) });
 }
 
-/** None of these overlaps: what comes behind them may name either key. */
+/**
+ * These commands never run concurrently with later pipelined commands, which may access either key.
+ */
 export const renameCommands: readonly Command[] = [
   {
     name: 'rename',

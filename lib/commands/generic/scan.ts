@@ -1,7 +1,7 @@
 /**
- * Whole databases: walking their keys, counting and emptying them. SCAN keeps no state here: its
- * cursor is a place in the order of the stored keys, so a key that is there throughout is never
- * skipped. Both SCAN and KEYS walk by pages and let other clients in between them.
+ * Commands that iterate over, count or flush a whole database. SCAN is stateless: its cursor is a
+ * position in the storage order of keys, so a key that exists throughout a scan is never skipped.
+ * SCAN and KEYS read in pages and yield to other clients between pages.
  */
 import { mapKey, own } from '../../base/bytes.ts';
 import { findsName } from '../../base/glob.ts';
@@ -18,15 +18,15 @@ import { argument, clampedInteger, Options, scanCursor } from '../protocol/argum
 import { typeNameOf } from './types.ts';
 
 const pageKeysDefault = 10;
-/** So many keys are looked at for one page, if fewer than it asks for are found before. */
+/** SCAN keeps going until it has examined this many keys, unless it finds COUNT matches first. */
 const lookedAtMin = 1000;
 /**
- * A unit of work runs again for each page that it asks for, so each is as long as all before it:
- * else a script that walks through a thousand keys by tens would run a hundred times. As many fit
- * into `unpack`.
+ * A transaction is re-executed for every SCAN page that it requests, so page sizes double up to
+ * this limit. Otherwise a script that scans 1000 keys ten at a time would run 100 times. A page of
+ * this size still fits into Lua's `unpack`.
  */
 const unitPageKeysMax = 5000;
-/** The keys that this run of a unit has walked past. */
+/** Number of keys scanned so far in the current attempt of each transaction. */
 const walkedPast = new WeakMap<Unit, number>();
 /** The position after the last key: positions are slot * 2^32 + hash32. */
 const positionEnd = BigInt(slotCount) * 2n ** 32n;
@@ -66,22 +66,23 @@ function nextSize(unit: Unit, count: number): number {
 }
 
 /**
- * Cursors count steps, so that they fit into an int. Members of older versions know positions only,
- * and a client may ask any node for its next page.
+ * Divides the position by `positionStep` so that the cursor fits into a 32-bit integer. Raw
+ * positions are used until all members support this, because a client may request its next page
+ * from any node.
  */
 function cursorOf({ ports }: Call, position: bigint): bigint {
   return ports.cluster.members.allCan('cursors') ? position / step : position;
 }
 
-/** A higher cursor than there are steps is a position that an older version has given. */
+/** A cursor beyond the scaled range is a raw position issued by an older release. */
 function positionOf({ ports }: Call, cursor: bigint): bigint {
   const isStep = cursor < positionEnd / step && ports.cluster.members.allCan('cursors');
   return isStep ? cursor * step : cursor;
 }
 
 /**
- * Looks at `count` keys from a cursor on, and at more while fewer than that match: one more page
- * costs a client more than it costs here.
+ * Examines at least `count` keys starting at `from`, and more if too few match, because scanning
+ * further is cheaper than another client round trip.
  */
 async function matchingFrom(
   call: Call,
@@ -105,8 +106,9 @@ async function matchingFrom(
 }
 
 /**
- * The keys that are of the type now. A unit of work asks as SCAN does, outside, because it may not
- * have all keys itself; those that it has opened are as it has left them.
+ * Filters keys by their current type. As with the scan itself, keys are read outside any enclosing
+ * transaction, because this node may not own them all. Keys that the transaction has opened reflect
+ * its uncommitted writes.
  */
 function ofType(call: Call, keys: readonly Buffer[], type: string): Later<readonly Buffer[]> {
   const { unit, coordinator, ports, session } = call;
@@ -134,7 +136,10 @@ const randomkey: Handler = (call) =>
 const dbsize: Handler = (call) =>
   after(call.coordinator.counts(call.session.db), (counts) => counts.keys);
 
-/** ASYNC and SYNC mean the same: a flush is one stamp, whatever the size. */
+/**
+ * ASYNC and SYNC are equivalent, because a flush only stores a timestamp, whatever the size of the
+ * database.
+ */
 function flush(call: Call, args: readonly Buffer[], dbs: readonly number[]): Later<Reply> {
   const options = new Options(args, 1);
   if (!options.done && !options.take('async') && !options.take('sync')) options.refuse();

@@ -1,4 +1,4 @@
-/** The names of the types, as TYPE and SCAN know them. */
+/** Type names as used by TYPE and the TYPE option of SCAN. */
 
 import type { Visible } from '../../model/strings/update.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';

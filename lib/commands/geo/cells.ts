@@ -1,7 +1,7 @@
 /**
- * Positions as scores of a sorted set, as Redis has them: the earth is halved again and again, by
- * latitude and by longitude in turn, and a score has one bit for each half, 52 in all. So all
- * positions in one cell of this grid lie between two scores.
+ * Encodes coordinates as sorted set scores, using Redis' 52-bit geohash. The map is repeatedly
+ * halved along each axis in turn, and each bit selects one half. All positions in a grid cell
+ * therefore form a contiguous range of scores.
  */
 
 export interface Position {
@@ -9,7 +9,7 @@ export interface Position {
   readonly latitude: number;
 }
 
-/** One cell where each axis is halved `step` times, by its number on each axis. */
+/** A cell of the grid that results from halving each axis `step` times. */
 export interface Cell {
   readonly step: number;
   readonly column: number;
@@ -23,7 +23,7 @@ export interface Area {
   readonly north: number;
 }
 
-/** Where Web Mercator ends: a square map. */
+/** The bounds of the square Web Mercator map. */
 export const limits: Area = {
   west: -180,
   south: -85.05112878,
@@ -53,9 +53,9 @@ export function areaOf({ step, column, row }: Cell): Area {
 }
 
 /**
- * The cell so many columns and rows further; the last one has the first one behind it. A position
- * on the very edge of the world is in a column or row behind the last one, where nothing lies, and
- * so is what stands above, below or beside it.
+ * Returns the cell at the given offset, wrapping around the map. A position exactly on the east or
+ * north edge falls into a column or row past the last one, and its neighbours along that edge stay
+ * outside the grid too.
  */
 export function beside({ step, column, row }: Cell, columns: number, rows: number): Cell {
   return { step, column: further(column, columns, 2 ** step), row: further(row, rows, 2 ** step) };
@@ -69,7 +69,9 @@ export function scoreOfPosition(position: Position): number {
   return bitsOf(cellAt(position, stepMax));
 }
 
-/** The middle of the smallest cell. A score that stands for no position has one on the edge. */
+/**
+ * Decodes a score to the centre of its cell. An invalid score is clamped to the edge of the map.
+ */
 export function positionOfScore(score: number): Position {
   const { west, south, east, north } = areaOf(cellOfBits(wholeOf(score)));
   return {
@@ -78,37 +80,44 @@ export function positionOfScore(score: number): Position {
   };
 }
 
-/** The scores of all positions in a cell: from the first up to, not including, the second. */
+/** Returns the half-open range of scores that a cell covers. */
 export function scoresIn(cell: Cell): readonly [from: number, to: number] {
   const bits = bitsOf(cell);
   const size = 4 ** (stepMax - cell.step);
   return [bits * size, (bits + 1) * size];
 }
 
-/** What others call a geohash: 5 bits a character, over all latitudes. */
+/** Returns the standard base-32 geohash string, which covers latitudes from -90 to 90. */
 export function standardText(position: Position): string {
   const bits = bitsOf(cellAt(position, stepMax, { ...limits, south: -90, north: 90 }));
   let text = '';
   for (let size = 2 ** 47; size >= 4; size /= 32) text += alphabet[Math.floor(bits / size) % 32];
-  // There are no bits for the eleventh.
+  // 52 bits fill only ten characters, so the eleventh is always 0.
   return `${text}0`;
 }
 
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 
-/** Rows in the even bits and columns in the odd ones, in two parts because a part has 32 bits. */
+/**
+ * Interleaves the row (even bits) and column (odd bits). Works in two halves because JavaScript's
+ * bitwise operators are limited to 32 bits.
+ */
 function bitsOf({ column, row }: Cell): number {
   const low = spread(row & partMask) + 2 * spread(column & partMask);
   const high = spread(row >>> partBits) + 2 * spread(column >>> partBits);
   return high * 4 ** partBits + low;
 }
 
-/** The whole part of a score as C on x86-64 has it, which is so beyond 64 bits too. */
+/**
+ * Truncates a score to an integer as a C cast does on x86-64, including for values beyond 64 bits.
+ */
 function wholeOf(score: number): number {
   return score >= 2 ** 64 ? 0 : Math.max(Math.trunc(score), -(2 ** 63));
 }
 
-/** `>>>` and `&` take the lowest 32 bits of a number, those of its complement if it is negative. */
+/**
+ * Relies on `>>>` and `&` using the low 32 bits of a number, in two's complement if it is negative.
+ */
 function cellOfBits(bits: number): Cell {
   const high = Math.floor(bits / 2 ** 32);
   return {
@@ -121,7 +130,7 @@ function cellOfBits(bits: number): Cell {
 const partBits = 13;
 const partMask = 2 ** partBits - 1;
 
-/** Puts a 0 before each of 16 bits. */
+/** Spreads the low 16 bits over the even bit positions. */
 function spread(value: number): number {
   let bits = (value | (value << 8)) & 0x00ff00ff;
   bits = (bits | (bits << 4)) & 0x0f0f0f0f;
@@ -129,7 +138,7 @@ function spread(value: number): number {
   return (bits | (bits << 1)) & 0x55555555;
 }
 
-/** The even ones of 32 bits. */
+/** Packs the even bits of a 32-bit value into 16 bits; the inverse of `spreadBits`. */
 function gathered(value: number): number {
   let bits = value & 0x55555555;
   bits = (bits | (bits >>> 1)) & 0x33333333;

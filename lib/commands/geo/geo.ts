@@ -1,4 +1,6 @@
-/** Positions on the earth: members of a sorted set whose scores are grid cells (`cells.ts`). */
+/**
+ * Geospatial commands. A geospatial index is a sorted set whose scores are geohashes (`cells.ts`).
+ */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
@@ -68,7 +70,10 @@ function positionOf(members: KeyElements, name: string): Position | undefined {
   return value === undefined ? undefined : positionOfScore(scoreOfValue(value));
 }
 
-/** One reply for each member that is named. */
+/**
+ * Creates a handler that replies with one item per requested member, using `missing` for unknown
+ * members.
+ */
 function ofEach(reply: (position: Position) => Reply, missing: Reply): OnElements {
   return (members, _, args) =>
     namesFrom(args, 2).map((name) => {

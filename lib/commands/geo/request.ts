@@ -1,6 +1,6 @@
 /**
- * The grammar of GEORADIUS, GEOSEARCH and their like. Options come in any order; which words a
- * command knows is a table, and each word says what it changes in the request.
+ * Argument parsing for GEORADIUS, GEOSEARCH and their variants. Options may appear in any order.
+ * Each command has a table that maps its option keywords to functions that update the request.
  */
 import { mapKey } from '../../base/bytes.ts';
 import { fixed } from '../../base/double-text.ts';
@@ -12,14 +12,14 @@ import { limits, type Position, positionOfScore } from './cells.ts';
 import type { Shape } from './shapes.ts';
 
 export interface Request {
-  /** Undefined for a member of a key that is missing. */
+  /** Undefined if the search is centred on a member but the key does not exist. */
   readonly centre?: Position | undefined;
   readonly centreBy?: 'member' | 'position';
   readonly extent?: Omit<Shape, 'centre'>;
-  /** Metres in the unit of the distances. */
+  /** The requested distance unit, in metres. */
   readonly unit: number;
   readonly order?: 'asc' | 'desc';
-  /** 0: all. */
+  /** Maximum number of results, or 0 for no limit. */
   readonly count: number;
   readonly isAny: boolean;
   readonly showsDistance: boolean;
@@ -39,11 +39,14 @@ export const emptyRequest: Request = {
   storesDistances: false,
 };
 
-/** What a word changes; `next` gives the arguments behind it. */
+/**
+ * Parses one option and returns the request fields that it sets. `next` consumes the option's
+ * arguments.
+ */
 type Read = (next: () => Buffer, before: Request, members: KeyElements) => Partial<Request>;
 type Words = ReadonlyMap<string, Read>;
 
-/** All commands know these. */
+/** Options accepted by all geospatial searches. */
 export const showing: Words = new Map<string, Read>([
   ['withdist', () => ({ showsDistance: true })],
   ['withhash', () => ({ showsHash: true })],
@@ -54,14 +57,13 @@ export const showing: Words = new Map<string, Read>([
   ['count', (next) => ({ count: countFrom(next()) })],
 ]);
 
-/** GEORADIUS and GEORADIUSBYMEMBER. */
+/** Options of GEORADIUS and GEORADIUSBYMEMBER. */
 export const storing: Words = new Map<string, Read>([
   ...showing,
   ['store', (next) => ({ target: next(), storesDistances: false })],
   ['storedist', (next) => ({ target: next(), storesDistances: true })],
 ]);
 
-/** GEOSEARCH. */
 export const searching: Words = new Map<string, Read>([
   ...showing,
   [
@@ -69,7 +71,7 @@ export const searching: Words = new Map<string, Read>([
     (next, { centreBy }, members) => {
       const member = next();
       refuseIf(centreBy === 'position');
-      // A key that is missing has no member, and nothing to find either.
+      // If the key is missing the result is empty, so an unknown member is not an error.
       const centre = members.size > 0 ? centreAt(members, member) : undefined;
       return { centreBy: 'member', centre };
     },
@@ -100,13 +102,12 @@ export const searching: Words = new Map<string, Read>([
   ],
 ]);
 
-/** GEOSEARCHSTORE. */
 export const searchStoring: Words = new Map<string, Read>([
   ...searching,
   ['storedist', () => ({ storesDistances: true })],
 ]);
 
-/** Reads the options from an argument on. */
+/** Parses the options starting at index `from` and returns the updated request. */
 export function readOptions(
   request: Request,
   args: readonly Buffer[],
@@ -160,9 +161,9 @@ function refuseIf(isWrong: boolean): void {
   if (isWrong) throw new RedisError(syntaxError);
 }
 
-// Positions and units as clients write them.
+// Parsing of coordinates and distance units.
 
-/** In metres. */
+/** The length of each unit in metres. */
 const units = { m: 1, km: 1000, ft: 0.3048, mi: 1609.34 } as const;
 
 export function readUnit(given: Buffer): number {

@@ -1,6 +1,6 @@
 /**
- * GEORADIUS, GEOSEARCH and their like: the members of a sorted set whose scores are positions
- * within a shape. The grid cells over the shape are ranges of scores.
+ * GEORADIUS, GEOSEARCH and their variants. A search scans the score ranges of the geohash cells
+ * that cover the circle or box, and keeps the members that lie inside it.
  */
 import { fromMapKey } from '../../base/bytes.ts';
 import { fixed } from '../../base/double-text.ts';
@@ -37,7 +37,7 @@ interface Found {
   readonly distance: number;
 }
 
-/** `enough`: how many end the search; 0: it goes on to the end. */
+/** Stops after `limit` matches, or finds all of them if `limit` is 0. */
 function membersWithin(
   { ports }: Call,
   members: KeyElements,
@@ -51,7 +51,8 @@ function membersWithin(
   const searched = new Set<number>();
   for (const cell of cellsOver(shape)) {
     const [from, to] = scoresIn(cell);
-    // Around the whole earth a cell may lie on both sides of another.
+    // In a very large search the grid wraps around, so the same cell can appear twice as a
+    // neighbour.
     if (searched.has(from)) continue;
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
@@ -66,7 +67,7 @@ function membersWithin(
   return found;
 }
 
-/** In the order that was asked for; of COUNT without ANY the nearest ones. */
+/** Returns the matches in the requested order. COUNT without ANY defaults to nearest first. */
 function resultsOf(
   call: Call,
   members: KeyElements,
@@ -86,7 +87,7 @@ export function positionReply({ longitude, latitude }: Position): Reply {
   return [new DecimalReply(longitude), new DecimalReply(latitude)];
 }
 
-/** `%.4f`, as all distances are shown. */
+/** Formats a distance with four decimals (`%.4f`), as Redis does. */
 export function distanceReply(distance: number): Reply {
   return fixed(distance, 4);
 }
@@ -100,7 +101,7 @@ function memberReply({ name, score, distance }: Found, request: Request): Reply 
   return shown.length === 0 ? fromMapKey(name) : [fromMapKey(name), ...shown];
 }
 
-/** What a command does with the members that it has found. */
+/** Runs the search, then returns the results or stores them in the target key. */
 function finish(
   call: Call,
   members: KeyElements,
@@ -136,7 +137,7 @@ export function georadius(
   const optionsAt = centreBy === 'position' ? 6 : 5;
   const words = targetsBehind.length > 0 ? storing : showing;
   const shapeFrom = (args: readonly Buffer[], members: KeyElements): Partial<Request> => {
-    // Without the key, Redis does not look at the member and the radius.
+    // If the key is missing, Redis does not validate the member or the radius.
     if (centreBy === 'member' && members.size === 0) return {};
     const centre =
       centreBy === 'position'

@@ -1,13 +1,18 @@
-/** Distances on the earth, and the circles and boxes that searches look into. All in metres. */
+/**
+ * Great-circle distances and the geometry of search circles and boxes. All lengths are in metres.
+ */
 import { type Area, areaOf, beside, type Cell, cellAt, type Position, stepMax } from './cells.ts';
 
 const earthRadius = 6372797.560856;
-/** Half of the equator on the map. */
+/** Half the length of the equator in the Mercator projection. */
 const mapRadius = 20037726.37;
 
 export interface Shape {
   readonly centre: Position;
-  /** Half of what it spans; both are the radius of a circle. */
+  /**
+   * `width` and `height` are measured from the centre to the edge. For a circle, both equal the
+   * radius.
+   */
   readonly width: number;
   readonly height: number;
   readonly isCircle: boolean;
@@ -26,7 +31,9 @@ function latitudeDistance(a: Position, b: Position): number {
   return earthRadius * Math.abs(radians(b.latitude) - radians(a.latitude));
 }
 
-/** How far from the centre; undefined: outside. */
+/**
+ * Returns the position's distance from the shape's centre, or undefined if it is outside the shape.
+ */
 export function distanceWithin(shape: Shape, position: Position): number | undefined {
   const { centre, width, height, isCircle } = shape;
   if (!isCircle) {
@@ -38,7 +45,10 @@ export function distanceWithin(shape: Shape, position: Position): number | undef
   return isCircle && found > width ? undefined : found;
 }
 
-/** The cell of the centre, then those around it that may hold a part of the shape. */
+/**
+ * Returns the cell that contains the shape's centre, followed by the neighbours that may overlap
+ * the shape.
+ */
 export function cellsOver(shape: Shape): readonly Cell[] {
   const bounds = boundsOf(shape);
   let cell = cellAt(shape.centre, stepFor(shape));
@@ -53,7 +63,7 @@ export function cellsOver(shape: Shape): readonly Cell[] {
   return [cell, ...around.filter(isNeeded).map(([columns, rows]) => beside(cell, columns, rows))];
 }
 
-/** The order in which searches without an order show what they find. */
+/** The order of these neighbours determines the order of unsorted search results. */
 const around: readonly (readonly [columns: number, rows: number])[] = [
   [0, 1],
   [0, -1],
@@ -65,20 +75,20 @@ const around: readonly (readonly [columns: number, rows: number])[] = [
   [-1, -1],
 ];
 
-/** How often the map may be halved so that a cell is about as large as the shape. */
+/** Returns the geohash precision at which a cell is about as large as the shape. */
 function stepFor({ centre, width, height, isCircle }: Shape): number {
   const radius = isCircle ? width : Math.sqrt(width * width + height * height);
   if (radius === 0) return stepMax;
   let step = -1;
   for (let reach = radius; reach < mapRadius; reach *= 2) step += 1;
-  // Towards the poles the same distance is wider on the map.
+  // Near the poles the same distance spans more longitude, so use larger cells.
   const latitude = Math.abs(centre.latitude);
   if (latitude > 66) step -= 1;
   if (latitude > 80) step -= 1;
   return Math.min(Math.max(step, 1), stepMax);
 }
 
-/** Whether the cells beside this one end beyond the bounds. */
+/** True if the cell and its neighbours cover the bounding box. */
 function reachesAround(cell: Cell, { west, south, east, north }: Area): boolean {
   return (
     areaOf(beside(cell, 0, 1)).north >= north &&
@@ -91,7 +101,7 @@ function reachesAround(cell: Cell, { west, south, east, north }: Area): boolean 
 function boundsOf({ centre, width, height }: Shape): Area {
   const { longitude, latitude } = centre;
   const rows = degrees(height / earthRadius);
-  // The parallel that is nearer to its pole is the shorter one.
+  // Use the edge nearest the pole, where the width spans the most longitude.
   const nearPole = latitude < 0 ? latitude - rows : latitude + rows;
   const columns = degrees(width / earthRadius / Math.cos(radians(nearPole)));
   return {

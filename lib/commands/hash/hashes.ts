@@ -1,4 +1,4 @@
-/** Hashes: the fields of a key are its elements. */
+/** Hash commands. Each field is stored as one element of the collection. */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { hashable } from '../../base/hashable.ts';
@@ -33,10 +33,13 @@ import { hashEvent } from '../notifications/notifier.ts';
 import { argument, integer64 } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 
-/** Up to so many fields HSCAN answers all: the default of Redis' `hash-max-listpack-entries`. */
+/**
+ * HSCAN returns a hash of up to this many fields in one page. Matches the default of Redis'
+ * `hash-max-listpack-entries`.
+ */
 const shortFieldsMax = 512;
 
-/** Writes pairs of field and value; returns how many fields are new. */
+/** Sets the request's field-value pairs and returns the number of new fields. */
 function setFields(fields: KeyElements, call: Call, args: readonly Buffer[]): number {
   let added = 0;
   for (let at = 2; at < args.length; at += 2) {
@@ -47,7 +50,7 @@ function setFields(fields: KeyElements, call: Call, args: readonly Buffer[]): nu
   return added;
 }
 
-/** Each field has its value. */
+/** Returns a check that every field argument is followed by a value. */
 function hasPairs(command: string): (args: readonly Buffer[]) => void {
   return (args) => {
     if (args.length % 2 !== 0) throw new RedisError(wrongArgumentCount(command));

@@ -1,17 +1,17 @@
 /**
- * Which register an element belongs to, and what it says there, by the hash of Redis
- * (MurmurHash64A): so sketches made here and there can be merged.
+ * Maps an element to a HyperLogLog register and rank. It uses the same hash as Redis
+ * (MurmurHash64A), so sketches from either server can be merged.
  */
 const multiplier = 0xc6a4a7935bd1e995n;
 const seed = 0xadc83b19n;
 const indexBits = 14;
-/** The other bits of a hash. */
+/** Number of hash bits that remain after the register index. */
 const valueBits = 64 - indexBits;
 const u64 = (value: bigint): bigint => BigInt.asUintN(64, value);
 
 export interface Observation {
   readonly register: number;
-  /** The place of the first bit that is set, from 1 on. */
+  /** The 1-based position of the lowest set bit among the remaining hash bits. */
   readonly rank: number;
 }
 

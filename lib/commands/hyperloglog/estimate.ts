@@ -1,13 +1,15 @@
 /**
- * How many different elements a sketch has seen, from its registers. The formula is that of Redis:
- * O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (arXiv 1702.01284).
+ * Estimates the cardinality of a HyperLogLog from its registers, with the same formula as Redis: O.
+ * Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (arXiv 1702.01284).
  */
 import { byteAt } from '../../base/bytes.ts';
 import { registerCount } from './sparse.ts';
 
-/** The highest rank less one: bits of the hash beyond the register's index. */
+/**
+ * Number of hash bits that remain after the register index. The highest rank is one more than this.
+ */
 const rankBits = 50;
-/** What the six bits of a register can say. */
+/** Number of distinct values that a 6-bit register can hold. */
 const ranksMax = 64;
 const alpha = 0.7213475204444817;
 
@@ -22,11 +24,12 @@ export function estimated(registers: Uint8Array): bigint {
   for (let rank = rankBits; rank >= 1; rank -= 1) sum = (sum + (counts[rank] ?? 0)) * 0.5;
   sum += registerCount * sigma(share(0));
   const count = Math.round((alpha * registerCount * registerCount) / sum);
-  // Only registers that were written by hand say more; Redis answers the lowest integer then.
+  // Only hand-crafted registers can overflow. Redis returns the minimum 64-bit integer in that
+  // case.
   return count < 2 ** 63 ? BigInt(count) : -(2n ** 63n);
 }
 
-/** x + the sum of x^(2^k) * 2^(k - 1), until that adds nothing. */
+/** Ertl's sigma function, x + sum of x^(2^k) * 2^(k - 1), iterated until it converges. */
 function sigma(given: number): number {
   if (given === 1) return Number.POSITIVE_INFINITY;
   let [x, weight, sum, before] = [given, 1, given, Number.NaN];
@@ -39,7 +42,9 @@ function sigma(given: number): number {
   return sum;
 }
 
-/** A third of 1 - x - the sum of (1 - x^(2^-k))^2 * 2^-k, until that takes nothing away. */
+/**
+ * Ertl's tau function, (1 - x - sum of (1 - x^(2^-k))^2 * 2^-k) / 3, iterated until it converges.
+ */
 function tau(given: number): number {
   if (given === 0 || given === 1) return 0;
   let [x, weight, sum, before] = [given, 1, 1 - given, Number.NaN];

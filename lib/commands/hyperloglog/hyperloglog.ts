@@ -1,7 +1,7 @@
 /**
- * PFADD, PFCOUNT and PFMERGE: counting different elements in 12 KB. PFCOUNT only reads: unlike
- * Redis it does not keep the count in the string, because a read that writes would compete with
- * writes of other nodes.
+ * PFADD, PFCOUNT and PFMERGE, which estimate distinct counts in 12 KB per key. Unlike in Redis,
+ * PFCOUNT does not cache its result in the value, because that write could conflict with writes
+ * through other nodes.
  */
 import { byteAt } from '../../base/bytes.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -39,14 +39,14 @@ const pfadd: Handler = (call, args) => {
   });
 };
 
-/** The sketches of the keys that are there, in their order. */
+/** Reads the sketches in key order, skipping missing keys. */
 function sketchesAt(call: Call, keys: readonly Buffer[]): Later<readonly Sketch[]> {
   const sketchAt = (key: Buffer): Later<readonly Sketch[]> =>
     after(lookUp(call, key), (shown) => (shown ? [sketchOf(call, shown.bytes)] : []));
   return after(readEach(call, keys, sketchAt), (found) => found.flat());
 }
 
-/** The highest rank of each register. */
+/** Returns the union of the sketches: the maximum of each register. */
 function merged(sketches: readonly Sketch[]): Uint8Array {
   const registers = new Uint8Array(registerCount);
   for (const sketch of sketches) sketch.mergeInto(registers);
@@ -95,7 +95,7 @@ export const hyperloglogCommands: readonly Command[] = [
     arity: -2,
     flags: ['readonly'],
     keys: everyArgument,
-    summary: 'Count the different elements of HyperLogLogs, roughly',
+    summary: 'Return the approximate number of distinct elements in one or more HyperLogLogs',
     syntax: 'key [key ...]',
     overlaps: true,
     mayReplicate: true,

@@ -1,10 +1,11 @@
 /**
- * A HyperLogLog as a string, in the form of Redis:
+ * A HyperLogLog stored as a string in Redis' format:
  *
- *   "HYLL" | u8 0: dense, 1: sparse | 3 unused | count, unless its highest bit is set | registers
+ *   "HYLL" | u8 encoding (0 dense, 1 sparse) | 3 unused bytes | u64 cached count | registers
  *
- * Registers lie in runs (`sparse.ts`) until those get too long, then each in 6 bits, the lowest
- * ones first.
+ * The cached count is stale if its highest bit is set. Registers are run-length encoded
+ * (`sparse.ts`) until that exceeds the size limit. The dense encoding uses 6 bits per register,
+ * least significant bits first.
  */
 import { byteAt } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -15,7 +16,7 @@ import { mergeRuns, noRanks, raised, registerCount, sparseRankMax } from './spar
 const magic = Buffer.from('HYLL');
 const headerBytes = 16;
 const countAt = 8;
-/** Set in the last byte of the count when that is out of date. */
+/** Set in the last byte of the cached count to mark it as stale. */
 const staleBit = 0x80;
 const encodings = { dense: 0, sparse: 1 } as const;
 const rankBits = 6;
@@ -28,7 +29,7 @@ export class Sketch {
   #bytes: Buffer;
   readonly #sparseBytesMax: number;
 
-  /** `bytes` are the sketch's own from now on. Throws if they are none. */
+  /** Takes ownership of `bytes`. Throws WRONGTYPE if they are not a HyperLogLog. */
   constructor(bytes: Buffer | undefined, sparseBytesMax: number) {
     if (bytes !== undefined && !isSketch(bytes)) throw new RedisError(noSketch);
     this.#bytes = bytes ?? Buffer.concat([magic, Buffer.of(1), Buffer.alloc(11), noRanks]);
@@ -43,27 +44,30 @@ export class Sketch {
     return this.#bytes[magic.length] === encodings.dense;
   }
 
-  /** The rank of each. Throws if they are damaged. */
+  /** Decodes the registers to one byte each. Throws if the sketch is corrupt. */
   get registers(): Uint8Array {
     const registers = new Uint8Array(registerCount);
     this.mergeInto(registers);
     return registers;
   }
 
-  /** Raises these registers to its own ranks. Throws if those are damaged. */
+  /**
+   * Raises each entry of `registers` to at least this sketch's value. Throws if the sketch is
+   * corrupt.
+   */
   mergeInto(registers: Uint8Array): void {
     if (this.isDense) mergeDense(this.#bytes, registers);
     else if (!mergeRuns(this.#bytes.subarray(headerBytes), registers))
       throw new RedisError(corrupt);
   }
 
-  /** How many different elements were added, roughly. */
+  /** The estimated cardinality, taken from the cached count if that is valid. */
   get count(): bigint {
     const count = this.#bytes.readBigUInt64LE(countAt);
     return count < 2n ** 63n ? count : estimated(this.registers);
   }
 
-  /** Returns whether that changed anything. */
+  /** Returns true if a register changed. */
   add(element: Buffer): boolean {
     const { register, rank } = observed(element);
     return this.raise(register, rank);
@@ -94,7 +98,6 @@ export class Sketch {
     this.#bytes = dense;
   }
 
-  /** The count has to be made anew. */
   forgetCount(): void {
     const last = countAt + 7;
     this.#bytes[last] = (this.#bytes[last] ?? 0) | staleBit;

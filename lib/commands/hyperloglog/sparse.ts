@@ -1,21 +1,21 @@
 /**
- * The registers of a small sketch as runs of equal ranks, by the rules of Redis, so that the bytes
- * are the same:
+ * The sparse HyperLogLog encoding, which run-length encodes the registers. Updates follow Redis'
+ * algorithm so that the resulting bytes are identical. Lengths and ranks are stored minus one:
  *
  *   00llllll              up to 64 registers with rank 0
- *   01llllll llllllll     up to 16384 with rank 0
- *   1rrrrrll              up to 4 with a rank of 1 to 32      (lengths and ranks less one)
+ *   01llllll llllllll     up to 16384 registers with rank 0
+ *   1rrrrrll              up to 4 registers with a rank from 1 to 32
  */
 export const registerCount = 16_384;
 
 const shortZerosMax = 64;
 const ranksMax = 4;
 export const sparseRankMax = 32;
-/** Runs that are looked at after a change, whether they can be joined. */
+/** Number of runs checked for merging after an update. */
 const joinedRuns = 5;
 
 interface Run {
-  /** How many bytes it takes. */
+  /** The encoded size of the run. */
   readonly bytes: number;
   readonly length: number;
   readonly rank: number;
@@ -35,10 +35,13 @@ function run(rank: number, length: number): readonly number[] {
   return length <= shortZerosMax ? [rest] : [0x40 | (rest >> 8), rest & 255];
 }
 
-/** All registers with rank 0. */
+/** The sparse encoding of an empty sketch, in which every register is 0. */
 export const noRanks: Buffer = Buffer.from(run(0, registerCount));
 
-/** Raises these registers to the ranks of the runs. False: they are not those of a sketch. */
+/**
+ * Raises each entry of `registers` to at least its rank in `runs`. Returns false if the encoding is
+ * corrupt.
+ */
 export function mergeRuns(runs: Buffer, registers: Uint8Array): boolean {
   let register = 0;
   for (let at = 0; at < runs.length; ) {
@@ -54,9 +57,9 @@ export function mergeRuns(runs: Buffer, registers: Uint8Array): boolean {
 }
 
 /**
- * The runs with this rank in a register, or the same ones if it has as much; `long`: they would
- * grow beyond `bytesMax`; undefined: they are not those of a sketch. The rank is one that runs can
- * have.
+ * Returns new runs in which `register` is raised to `rank`, or `runs` itself if the register is
+ * already that high. Returns 'long' if the result would exceed `bytesMax`, and undefined if the
+ * encoding is corrupt. `rank` must be at most 32.
  */
 export function raised(
   runs: Buffer,
@@ -87,7 +90,7 @@ export function raised(
   return joined(Buffer.concat([runs.subarray(0, at), Buffer.from(parts), behind]), before);
 }
 
-/** Joins neighbours of the same rank, from a run on. */
+/** Merges adjacent runs of equal rank, starting at byte offset `from`. */
 function joined(runs: Buffer, from: number): Buffer {
   let end = runs.length;
   let at = from;

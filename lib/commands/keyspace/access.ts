@@ -1,7 +1,7 @@
 /**
- * How the commands of a connection reach the data: with the R and W that it has set (DYN.QUORUM)
- * and the contexts that it has seen (DYN.CONTEXT TRACK). Handlers read and write values through
- * these functions only. A connection that has set neither pays two comparisons for them.
+ * The functions through which handlers read and write values. They apply the connection's R and W
+ * (DYN.QUORUM) and its tracked contexts (DYN.CONTEXT TRACK). A connection that uses neither feature
+ * pays only two comparisons.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
@@ -27,19 +27,19 @@ import {
 const borrowing = { borrows: true } as const;
 
 /**
- * The string that a plain GET shows, counted as a hit or a miss. `borrows`: the value is needed
- * only in the turn in which it comes. Other types are refused.
+ * Reads a string value and counts a keyspace hit or miss. Throws WRONGTYPE for other types. Set
+ * `borrows` if the value is used only in the tick in which it is returned.
  */
 export function lookUp(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
   return after(lookUpAny(call, key, borrows), onlyString);
 }
 
-/** Whether the key holds a collection, whose elements are records of their own. */
+/** True if the key holds a collection, whose elements are stored as separate records. */
 export function isCollection(shown: Visible | undefined): boolean {
   return shown?.kind === siblingKind.collection;
 }
 
-/** The kind of the elements that the key has; undefined: it has none. */
+/** Returns the collection's type, or undefined for a string or a missing key. */
 export function elementsIn(shown: Visible | undefined): ElementKind | undefined {
   return isCollection(shown) ? elementKindOf(shown?.bytes[0]) : undefined;
 }
@@ -49,12 +49,12 @@ function onlyString(shown: Visible | undefined): Visible | undefined {
   return shown;
 }
 
-/** As `lookUp`, for a key of any type. */
+/** Like `lookUpString`, but accepts a key of any type. */
 export function lookUpAny(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
   return orTellMiss(call, key, counted(call.statistics, glance(call, key, borrows)));
 }
 
-/** As `lookUp`, for a command that writes what it makes of the string: neither hit nor miss. */
+/** Like `lookUpString`, for read-modify-write commands. Does not count a hit or miss. */
 export function lookUpToWrite(
   call: Call,
   key: Buffer,
@@ -63,7 +63,7 @@ export function lookUpToWrite(
   return after(glance(call, key, borrows), onlyString);
 }
 
-/** What the key holds, for a command that counts neither as a read nor as a write. */
+/** Reads a key of any type without updating statistics or publishing events. */
 export function glance(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
   const { db, r } = call.session;
   return call.coordinator.read(
@@ -73,12 +73,15 @@ export function glance(call: Call, key: Buffer, borrows = false): Later<Visible 
   );
 }
 
-/** As `lookUp`, for a command that shows the value to the client: TRACK remembers its context. */
+/**
+ * Like `lookUpString`, for commands that return the value to the client. Under DYN.CONTEXT TRACK,
+ * it also records the key's context.
+ */
 export function readValue(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
   return after(readAny(call, key, borrows), onlyString);
 }
 
-/** As `readValue`, for a command that passes over keys of other types. */
+/** Like `readValue`, but treats keys of other types as missing, as MGET does. */
 export function readString(call: Call, key: Buffer): Later<Visible | undefined> {
   return after(readAny(call, key, false), (shown) => (isCollection(shown) ? undefined : shown));
 }
@@ -89,7 +92,7 @@ function readAny(call: Call, key: Buffer, borrows: boolean): Later<Visible | und
   return counted(call.statistics, trackedRead(call, key, contexts));
 }
 
-/** Passes on what a reader has found, and tells if it is nothing. */
+/** Returns the read result unchanged, and publishes a `keymiss` event if the key is missing. */
 export function orTellMiss(
   call: Call,
   key: Buffer,
@@ -104,14 +107,15 @@ export function orTellMiss(
   });
 }
 
-/** The usual reply of a command that answers a value. */
+/** Returns the value as a bulk reply, or null for a missing key. */
 export function bytesOrNull(shown: Visible | undefined): Reply {
   return shown === undefined ? null : shown.bytes;
 }
 
 /**
- * Runs an update and tells of it; a plain SET carries what TRACK remembers of the key. `events`:
- * others than those of the update, for a command that does more than it.
+ * Applies an update and publishes its keyspace events. Under DYN.CONTEXT TRACK, a plain SET uses
+ * the key's tracked context. `events` overrides the default events when the update is one step of a
+ * larger command.
  */
 export function update(
   call: Call,
@@ -124,7 +128,7 @@ export function update(
   const owned = own(key);
   if (!call.notifier.tells(keyEvents.new)) return toldUpdate(call, owned, change, db, events);
   const kept = ownUpdate(change);
-  // Whether the key is new must still be true when it is written.
+  // Lock the key so that it cannot be created or deleted between the existence check and the write.
   const begun = call.coordinator.exclusive(db, [owned], (inside) =>
     after(inside.read(db, owned, borrowing), (shown) => {
       const isNew = shown === undefined;
@@ -167,7 +171,8 @@ function changeKey(call: Call, key: Buffer, change: Update, db: number): Later<U
 }
 
 /**
- * Deletes a key and returns its value. Under TRACK it deletes what the connection has seen of it.
+ * Deletes a key and returns its previous value. Under DYN.CONTEXT TRACK, it deletes only the
+ * siblings that the connection has seen.
  */
 export function remove(
   call: Call,
@@ -183,14 +188,15 @@ export function remove(
 const plainDeletion: Deletion = { kind: 'delete' };
 
 /**
- * For updates that refuse other types than strings. Older members don't know it, but as long as
- * there are some, there are no other types.
+ * Returns the option that makes an update reject non-string keys. It is omitted while older
+ * members, which do not understand it, are in the ring. That is safe because such a ring holds only
+ * strings.
  */
 export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
   return ports.cluster.members.allCan('collections') ? { onlyString: true } : {};
 }
 
-/** Counts what a reader has found as a hit, or as a miss. */
+/** Counts a read result as a keyspace hit or miss, and returns it unchanged. */
 export function counted(
   statistics: Statistics,
   found: Later<Visible | undefined>,
@@ -201,7 +207,7 @@ export function counted(
   return found;
 }
 
-/** Separate from `counted`, so that an answer from the cache needs no closure. */
+/** Separate from `countHitOrMiss`, so that a cache hit allocates no closure. */
 function countedLater(
   statistics: Statistics,
   found: PromiseLike<Visible | undefined>,

@@ -1,13 +1,13 @@
 /**
- * One operation per key, for the commands that take many. All are started in the order of the keys,
- * and all have ended before the command is answered, so that nothing runs on unseen.
+ * Runs one operation per key for multi-key commands. Operations start in key order, and the command
+ * replies only after all have finished, so none is left running in the background.
  *
- * All start in one turn if they are few. A large request, which owns its bytes by now, runs in
- * slices: the next one starts when the last has ended and other clients had their turn. So a
- * million writes are never in memory at once, and no other write waits behind them.
+ * A small request starts all its operations in one tick. A large request, whose arguments have
+ * already been copied, runs in slices and yields to other clients between them. This bounds memory
+ * use and keeps other writes from queueing behind a million keys.
  *
- * A write refused for one key after another key's was begun has not "certainly not happened" (rule:
- * honest answers), so the command as a whole is UNCERTAIN then.
+ * If a write is rejected for some keys but not for others, the command cannot claim that nothing
+ * was written (rule: honest answers), so it fails with UNCERTAIN.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isLater, type Later } from '../../base/later.ts';
@@ -17,12 +17,12 @@ import type { Ports } from '../core/ports.ts';
 import { largeRequestArguments } from '../metadata/command-metadata.ts';
 import { errorReply } from '../protocol/errors.ts';
 
-/** How many keys are started in one slice. */
+/** Number of per-key operations started in each slice. */
 const sliceKeys = largeRequestArguments;
 
 type Start<T> = (key: Buffer, index: number) => Later<T>;
 
-/** The answers in the order of the keys; else the first failure. */
+/** Returns the results in key order, or fails with the first error. */
 export function readEach<T>(
   call: Call,
   keys: readonly Buffer[],
@@ -33,7 +33,7 @@ export function readEach<T>(
   return new FanOut<T>(keys, start, firstOf, call.ports).run();
 }
 
-/** As `readEach`, for writes: if only some keys fail, the failure is UNCERTAIN. */
+/** Like `readEach`, but for writes. Fails with UNCERTAIN if only some keys were written. */
 export function writeEach<T>(
   call: Call,
   keys: readonly Buffer[],
@@ -43,7 +43,10 @@ export function writeEach<T>(
   return new FanOut<T>(keys, start, uncertainIfPartial, call.ports).run();
 }
 
-/** Inside a unit of work: all keys are asked for before the run ends for one that is not here. */
+/**
+ * Inside a transaction, requests every key before rethrowing `NotHere`, so that one retry loads all
+ * missing keys.
+ */
 function inTurn<T>(unit: Unit, keys: readonly Buffer[], start: Start<T>): readonly T[] {
   let lacks: NotHere | undefined;
   const answers: T[] = [];
@@ -60,8 +63,7 @@ function inTurn<T>(unit: Unit, keys: readonly Buffer[], start: Start<T>): readon
 }
 
 /**
- * Makes the failure of the whole command from the failures of its keys, in the order in which they
- * came.
+ * Combines the per-key errors, given in order of occurrence, into the error for the whole command.
  */
 type Judge = (failures: readonly unknown[], keysCount: number) => unknown;
 
@@ -76,11 +78,12 @@ function uncertainIfPartial(failures: readonly unknown[], keysCount: number): un
   if (failures.length === keysCount || !(first instanceof Error)) return first;
   const writtenCount = keysCount - failures.length;
   return new RedisError(
-    `UNCERTAIN ${writtenCount} of ${keysCount} keys written, then: ${errorReply(first).text}`,
+    `UNCERTAIN ${writtenCount} of ${keysCount} keys written; first error: ` +
+      `${errorReply(first).text}`,
   );
 }
 
-/** True for a failure after which the write has certainly not happened. */
+/** True if the error guarantees that the write was not applied. */
 function isRefusal(failure: unknown): boolean {
   if (failure instanceof StoreError) return failure.code !== 'unknown';
   return failure instanceof RedisError && failure.code !== 'uncertain';
@@ -94,7 +97,7 @@ class FanOut<T> {
   readonly #answers: T[] = [];
   readonly #failures: unknown[] = [];
   readonly #whole = new Deferred<readonly T[]>();
-  /** How many keys the slices started so far have. */
+  /** The index just past the last key of the current slice. */
   #sliceEnd = 0;
   #endedCount = 0;
 

@@ -1,13 +1,16 @@
 /**
- * What is noted of reads and writes beside their answer: the events that subscribers, waiting
- * clients and caches hear of, and the keys that WAIT asks about.
+ * Side effects of reads and writes: notifying subscribers, blocked clients and client-side caches,
+ * and recording written keys for WAIT.
  */
 import { own } from '../../base/bytes.ts';
 import type { Call } from '../core/command.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import { WrittenKeys } from '../session/written-keys.ts';
 
-/** Tells that a key has changed, in a unit of work when that is committed. `key` is owned. */
+/**
+ * Publishes the events for a changed key, deferred until commit inside a transaction. `key` is
+ * retained, so it must not be a borrowed buffer.
+ */
 export function notify(call: Call, db: number, key: Buffer, events: readonly KeyEvent[]): void {
   const { notifier, session, unit } = call;
   if (unit === undefined) notifier.changed(db, key, events, session);
@@ -17,7 +20,7 @@ export function notify(call: Call, db: number, key: Buffer, events: readonly Key
   }
 }
 
-/** Tells that a key was looked for in vain. */
+/** Publishes a `keymiss` event, deferred until commit inside a transaction. */
 export function tellMiss(call: Call, key: Buffer, db = call.session.db): void {
   const { notifier, unit } = call;
   if (!notifier.isOn) return;
@@ -28,8 +31,8 @@ export function tellMiss(call: Call, key: Buffer, db = call.session.db): void {
 }
 
 /**
- * Notes a key for WAIT, before its write begins. Not needed in a ring of one member, nor for the
- * client of another node.
+ * Records a key for WAIT; call this before the write starts. Does nothing on a single node or for
+ * forwarded requests.
  */
 export function noteWrite(
   { session, coordinator, ports }: Call,

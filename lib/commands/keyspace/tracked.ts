@@ -1,6 +1,6 @@
 /**
- * Reads and writes with the contexts of a client: those that it gives itself (DYN.PUT, DYN.DEL),
- * and those that its connection remembers (DYN.CONTEXT TRACK).
+ * Reads and writes that use causal contexts, either supplied by the client (DYN.PUT, DYN.DEL) or
+ * tracked by its connection (DYN.CONTEXT TRACK).
  */
 import { own } from '../../base/bytes.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -15,7 +15,7 @@ import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import type { SeenContexts } from '../session/seen-contexts.ts';
 import { noteWrite, notify } from './key-notes.ts';
 
-/** Deletes exactly what the context has seen (DYN.DEL). Returns the new context. */
+/** Deletes only the siblings that the context covers, as DYN.DEL does. Returns the new context. */
 export function removeCovered(
   call: Call,
   target: Key,
@@ -27,7 +27,9 @@ export function removeCovered(
   return put(call, target, w === undefined ? request : { ...request, w }, events);
 }
 
-/** A write with a context of the client's. */
+/**
+ * Writes with a client-supplied context and publishes the events. Returns the key's new context.
+ */
 export function put(
   call: Call,
   { db, key }: Key,
@@ -62,7 +64,10 @@ export function trackedRead(
   });
 }
 
-/** A write that was refused (NX, XX, ...) shows the client nothing, so it changes no memory. */
+/**
+ * A write whose condition (NX, XX, ...) fails leaves the tracked context unchanged, unless it
+ * returns the old value to the client.
+ */
 export function trackedUpdate(
   call: Call,
   target: Key,
@@ -81,7 +86,10 @@ export function trackedUpdate(
   });
 }
 
-/** Deletes what the connection has seen of the key; a key that it has never seen, as others do. */
+/**
+ * Deletes the siblings that the connection has seen. If it has no context for the key, this is an
+ * ordinary delete.
+ */
 export function trackedRemove(
   call: Call,
   key: Buffer,
@@ -107,12 +115,15 @@ export function shownBefore({ before }: UpdateResult): Visible | undefined {
 
 interface Removal {
   readonly deletion: Deletion;
-  /** What the connection has seen of the key. */
+  /** The connection's tracked context for the key. */
   readonly context: VersionVector;
   readonly contexts: SeenContexts;
 }
 
-/** Deletes what the connection has seen, holding the key between the look and the delete. */
+/**
+ * Deletes the siblings that the connection has seen, locking the key between the read and the
+ * delete.
+ */
 function removeSeen(call: Call, target: Key, removal: Removal): Later<Visible | undefined> {
   const { db, key } = target;
   const removed = call.coordinator.exclusive(db, [key], (inside) =>
@@ -123,7 +134,7 @@ function removeSeen(call: Call, target: Key, removal: Removal): Later<Visible | 
   return after(removed, ({ done }) => done);
 }
 
-/** The context knows nothing of elements, so a collection is deleted as it always is. */
+/** Contexts do not cover elements, so a collection gets an ordinary delete. */
 function removeFrom(
   record: Record,
   call: Call,

@@ -64,14 +64,14 @@ function named(rows: readonly Command[], parent = ''): string[] {
   });
 }
 
-describe('the own address of a node that calls itself 127.0.0.1', () => {
+describe('the advertised address of a node that identifies itself as 127.0.0.1', () => {
   const alone = slotMapOf(
     { ...layout, n: 1, members: [a], owners: new Uint16Array(4) },
     [{ id: a, host: '127.0.0.1', port: 7001, peerPort: 17_001, state: 'up' }],
     a,
   );
 
-  it('is, to clients of other machines, the one by which they came', () => {
+  it('gives a remote client the address that it connected to', () => {
     const frame = clusterOf(alone);
     const hostTo = (address: string) => {
       const session = frame.connect(address);
@@ -85,10 +85,10 @@ describe('the own address of a node that calls itself 127.0.0.1', () => {
   });
 });
 
-describe('a node that is no Redis Cluster', () => {
+describe('a node with cluster mode disabled', () => {
   const frame = new Frame();
   for (const line of named(clusterCommands)) {
-    it(`says so to ${line}`, () => {
+    it(`rejects ${line} because cluster support is disabled`, () => {
       expect(ask(frame, line)).to.equal('-ERR This instance has cluster support disabled');
     });
   }
@@ -98,7 +98,7 @@ describe('CLUSTER', () => {
   const rest = mapWith({});
   const node = (id: string, at: number) => ['10.0.0.1', 7001 + at, id, {}];
 
-  it('SLOTS shows the owners of each run in preference order, each master alone first', () => {
+  it('SLOTS lists each master without replicas, then the owners of each range in preference order', () => {
     expect(ask(clusterOf(rest), 'cluster slots')).to.deep.equal([
       [0, 0, node(a, 0)],
       [8192, 8192, node(b, 1)],
@@ -109,7 +109,7 @@ describe('CLUSTER', () => {
     ]);
   });
 
-  it('SLOTS shows those that are down behind the others', () => {
+  it('SLOTS lists down owners after live owners', () => {
     expect(ask(clusterOf(mapWith({ [b]: 'down' })), 'cluster slots')).to.deep.equal([
       [0, 0, node(a, 0)],
       [8192, 8192, node(c, 2)],
@@ -119,7 +119,7 @@ describe('CLUSTER', () => {
     ]);
   });
 
-  it('SLOTS covers every slot once, whatever the runs', () => {
+  it('SLOTS covers every slot exactly once, whichever members are down', () => {
     for (const states of [{}, { [a]: 'down' }, { [a]: 'down', [c]: 'down' }] as const) {
       const rows = ask(clusterOf(mapWith(states)), 'cluster slots') as [number, number][];
       const ends = rows
@@ -134,7 +134,7 @@ describe('CLUSTER', () => {
     }
   });
 
-  it('NODES lists every member as a master with the slots that it is first for', () => {
+  it('NODES lists every member as the master of the slots that it coordinates', () => {
     const map = mapWith({ [c]: 'suspect', [d]: 'joining' }, [d, a, b, c]);
     expect(ask(clusterOf(map), 'cluster nodes')).to.equal(
       `${a} 10.0.0.1:7002@17002 myself,master - 0 0 7 connected 0-8191\n` +
@@ -144,7 +144,7 @@ describe('CLUSTER', () => {
     );
   });
 
-  it('NODES shows who is down as failed, without slots', () => {
+  it('NODES shows a down member as failed and without slots', () => {
     expect(ask(clusterOf(mapWith({ [b]: 'down' })), 'cluster nodes')).to.equal(
       `${a} 10.0.0.1:7001@17001 myself,master - 0 0 7 connected 0-8191\n` +
         `${b} 10.0.0.1:7002@17002 master,fail - 0 0 7 disconnected\n` +
@@ -152,7 +152,7 @@ describe('CLUSTER', () => {
     );
   });
 
-  it('SHARDS shows each different row once', () => {
+  it('SHARDS lists one shard per distinct preference list', () => {
     const map = mapWith({ [b]: 'down', [d]: 'joining' }, [a, b, c, d]);
     const shown = (id: string, at: number, role: string, health = 'online') => ({
       id,
@@ -171,7 +171,7 @@ describe('CLUSTER', () => {
     ]);
   });
 
-  it('INFO is ok as long as every slot has an owner that is up', () => {
+  it('INFO reports cluster_state:ok as long as every slot has a live owner', () => {
     const shown = (map: SlotMap): string => String(ask(clusterOf(map), 'cluster info'));
     expect(shown(rest)).to.match(/^cluster_state:ok\r\ncluster_slots_assigned:16384\r\n/);
     expect(shown(rest)).to.include('cluster_known_nodes:3\r\ncluster_size:3\r\n');
@@ -184,7 +184,7 @@ describe('CLUSTER', () => {
     expect(two).to.include('cluster_slots_pfail:12288\r\n').and.include('cluster_slots_ok:0\r\n');
   });
 
-  it('makes a view of a map once', () => {
+  it('caches each reply until the slot map changes', () => {
     const frame = clusterOf(rest);
     const session = frame.connect();
     for (const view of ['slots', 'shards', 'nodes', 'info']) {
@@ -237,10 +237,11 @@ describe('CLUSTER', () => {
     ['copy k l db 99', '-ERR DB index is out of range'],
   ];
   for (const [line, answer] of answers) {
-    it(`answers ${line}`, () => expect(ask(frame, line)).to.deep.equal(answer));
+    it(`returns the expected reply to ${line}`, () =>
+      expect(ask(frame, line)).to.deep.equal(answer));
   }
 
-  it('MEET joins the ring of a node, at its bus port or port + 10000', () => {
+  it('MEET contacts the node on the given bus port, or on port + 10000 by default', () => {
     const asked: unknown[] = [];
     frame.changes.join = (host, peerPort) => {
       asked.push([host, peerPort]);
@@ -253,11 +254,11 @@ describe('CLUSTER', () => {
     ]);
   });
 
-  it('FORGET names the commands that give a node up', () => {
+  it('FORGET fails with an error that suggests DYN.RING REMOVE and DYN.RING LEAVE', () => {
     expect(ask(frame, `cluster forget ${b}`)).to.match(/DYN\.RING REMOVE b{40} .*DYN\.RING LEAVE/);
   });
 
-  it('shows itself as a cluster in HELLO and INFO, with one database', async () => {
+  it('reports cluster mode and a single database in HELLO and INFO', async () => {
     const session = frame.connect();
     expect(frame.now(session, 'hello')).to.include({ mode: 'cluster' });
     frame.now(session, 'set k v');
@@ -266,7 +267,7 @@ describe('CLUSTER', () => {
     expect(text).to.include('db0:keys=1,').and.not.include('db1:');
   });
 
-  it('refuses scripts that are not for clusters, and SORT by other keys', async () => {
+  it('rejects no-cluster scripts and SORT BY patterns in cluster mode', async () => {
     const session = frame.connect();
     expect(await frame.run(session, 'eval', '#!lua flags=no-cluster\nreturn 1', '0')).to.equal(
       "-ERR Can not run script on cluster, 'no-cluster' flag is set.",

@@ -9,23 +9,23 @@ import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 const ways: readonly (readonly [string, (client: Session) => void])[] = [
-  ['has gone', (client) => client.leave()],
+  ['has disconnected', (client) => client.leave()],
   [
-    'sends no more',
+    'has half-closed its connection',
     (client) => {
       client.mayWait = false;
     },
   ],
 ];
 const outcomes: readonly (readonly [string, (tried: Deferred<Reply>) => void])[] = [
-  ['finds nothing', (tried) => tried.settle(null)],
-  ['is refused', (tried) => tried.fail(new RedisError('UNAVAILABLE no owner is there'))],
+  ['finds no data', (tried) => tried.settle(null)],
+  ['is rejected', (tried) => tried.fail(new RedisError('UNAVAILABLE no owner is there'))],
 ];
 
-describe('a command that waits for a key', () => {
+describe('a blocking command', () => {
   for (const [how, goes] of ways) {
     for (const [outcome, ends] of outcomes) {
-      it(`does not go on for a client that ${how} when the first try ${outcome}`, async () => {
+      it(`does not block a client that ${how} by the time the first attempt ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
         const waits = { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }) };

@@ -13,7 +13,7 @@ import { SimRing } from '../../sim/sim-ring.ts';
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at}`);
 
-describe('a result of very many elements', () => {
+describe('storing a very large result', () => {
   function storing(count: number, name: string, allCan: boolean): () => unknown {
     const call = {
       ports: { cluster: { severalMembers: true, members: { allCan: () => allCan } } },
@@ -23,13 +23,13 @@ describe('a result of very many elements', () => {
     return () => storeElements(call as unknown as Call, Buffer.from('k'), 'set', elements, event);
   }
 
-  it('is refused beyond its limits, before anything has changed', () => {
+  it('rejects a result over the element limit before writing anything', () => {
     expect(storing(cratedMax + 1, '', true)).to.throw(/^ERR at most 2000000 elements can be/);
     expect(storing(copiedMax + 1, 'x'.repeat(3000), true)).to.throw(/^ERR at most 100000 /);
     expect(storing(copiedMax + 1, '', false)).to.throw(/^ERR at most 100000 /);
   });
 
-  it('is stored at all owners', async () => {
+  it('replicates a large SUNIONSTORE result so that it survives a coordinator crash', async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
     await ring.run(0, 'RESTORE', 'many', 0, dumped({ type: 'set', members: names(copiedMax) }));
     await ring.run(0, 'SADD', 'few', 'm1', 'more');
@@ -42,8 +42,8 @@ describe('a result of very many elements', () => {
   });
 });
 
-describe('a removal of most elements', () => {
-  it('leaves the others, and the expiry of their key', async () => {
+describe('removing most elements of a collection', () => {
+  it('preserves the remaining elements and the TTL of the key', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     const members = names(51_000).map((name, score) => [name, score] as const);
     await ring.run(0, 'RESTORE', 'top', 1e9, dumped({ type: 'sortedSet', members }));
@@ -52,7 +52,7 @@ describe('a removal of most elements', () => {
     expect(await ring.run(2, 'TTL', 'top')).to.be.above(0);
   });
 
-  it('brings nothing back that the other side of a split has removed', async () => {
+  it('does not resurrect an element removed on the other side of a network partition', async () => {
     const ring = await new SimRing(10, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
     await ring.run(0, 'RPUSH', 'log', ...names(1100));
     await ring.time.advance(500);
@@ -67,13 +67,13 @@ describe('a removal of most elements', () => {
   });
 });
 
-describe('signs of life', () => {
+describe('heartbeats during long commands', () => {
   const { goesOn } = Coordination.prototype;
   afterEach(() => {
     Coordination.prototype.goesOn = goesOn;
   });
 
-  it('are given by commands that go through many elements, and not by others', async () => {
+  it('sends heartbeats only from commands that iterate over many elements', async () => {
     const ring = await new SimRing(8, { nodes: 1 }).found();
     const members = names(2 * longMin).map((name, score) => [name, score] as const);
     const signsOf = async (...args: readonly (string | Buffer)[]): Promise<number> => {
@@ -93,7 +93,7 @@ describe('signs of life', () => {
     expect(await signsOf('ZRANGE', 'z', '0', '99')).to.equal(0);
   });
 
-  it('are given while a long reply goes to another node, and to the client', () => {
+  it('sends heartbeats while a large reply is relayed between nodes and written to the client', () => {
     const items = new Array<Reply>(longMin).fill(1);
     for (const reply of [items, [new PairsReply(items.map((item) => [item, item]))]]) {
       let signs = 0;

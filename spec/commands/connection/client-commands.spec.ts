@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('CLIENT', () => {
-  it('keeps the name of a connection, and takes an empty one away', () => {
+  it('SETNAME stores the connection name, and an empty name clears it', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'client getname')).to.equal(null);
@@ -12,7 +12,7 @@ describe('CLIENT', () => {
     expect(frame.now(session, 'client getname')).to.equal(null);
   });
 
-  it('refuses names with spaces or beyond ASCII', () => {
+  it('SETNAME rejects names with whitespace or non-ASCII characters', () => {
     const frame = new Frame();
     const session = frame.connect();
     for (const name of ['a b', 'a\n', 'é']) {
@@ -22,7 +22,7 @@ describe('CLIENT', () => {
     }
   });
 
-  it('takes the name and version of a library', () => {
+  it('SETINFO stores the name and version of the client library', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'client setinfo LIB-NAME ioredis')).to.equal('+OK');
@@ -36,7 +36,7 @@ describe('CLIENT', () => {
     );
   });
 
-  it('shows a connection with every name of Redis in its order', async () => {
+  it('INFO reports the same fields as Redis, in the same order', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'select 2');
@@ -55,7 +55,7 @@ describe('CLIENT', () => {
     );
   });
 
-  it('lists all, by type, or by id', () => {
+  it('LIST returns all clients, or filters them by type or id', () => {
     const frame = new Frame();
     const [session] = [frame.connect(), frame.connect(), frame.connect()];
     const ids = (line: string): string[] =>
@@ -84,13 +84,13 @@ describe('CLIENT', () => {
     ['client unblock 1 x', '-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR'],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}' as Redis does`, () => {
+    it(`rejects '${line}' as Redis does`, () => {
       const frame = new Frame();
       expect(frame.now(frame.connect(), line)).to.equal(text);
     });
   }
 
-  it('KILL by address ends another connection at once, its own after the reply', () => {
+  it('KILL by address closes another connection immediately, but the caller only after the reply', () => {
     const frame = new Frame();
     const [session] = [frame.connect(), frame.connect()];
     expect(frame.now(session, 'client kill 127.0.0.1:50002')).to.equal('+OK');
@@ -112,7 +112,7 @@ describe('CLIENT', () => {
     ['client kill skipme yes', 2],
   ] as const;
   for (const [line, count] of kills) {
-    it(`counts ${count} for '${line}'`, () => {
+    it(`closes ${count} connection(s) for '${line}'`, () => {
       const frame = new Frame();
       const [session] = [frame.connect(), frame.connect(), frame.connect()];
       expect(frame.now(session, line)).to.equal(count);
@@ -121,7 +121,7 @@ describe('CLIENT', () => {
     });
   }
 
-  it('answers what a client asks of features that are not here', () => {
+  it('returns defaults for unused features, accepts NO-EVICT and NO-TOUCH, and rejects unknown subcommands', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'client getredir')).to.equal(-1);
@@ -139,7 +139,7 @@ describe('CLIENT', () => {
     );
   });
 
-  it('HELP lists the subcommands of the table', () => {
+  it('HELP lists the subcommands in the command table', () => {
     const frame = new Frame();
     const lines = frame.now(frame.connect(), 'client help');
     expect(lines).to.be.an('array').that.includes('+REPLY <ON | OFF | SKIP>');

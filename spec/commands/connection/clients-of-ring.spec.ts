@@ -1,4 +1,6 @@
-/** CLIENT over a ring: clients of one Redis, whichever node they speak to. */
+/**
+ * Tests that CLIENT treats the connections of all ring members as clients of a single Redis server.
+ */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MemberView } from '../../../lib/commands/core/ports.ts';
@@ -10,7 +12,10 @@ const member = (id: string, state: MemberView['state'] = 'up'): MemberView => ({
   ...{ zone: '', weight: 1, partitions: 1, first: 1, pending: 0 },
 });
 
-/** `there` has the clients 1 and 2, `home` the clients 3 and 4, which asks. */
+/**
+ * Creates `remote` with clients 1 and 2, and `local` with clients 3 and 4. Client 4 issues the
+ * commands.
+ */
 function twoNodes(...directives: readonly (readonly [string, string])[]) {
   const home = new Frame({ n: 3, directives });
   const there = new Frame({ n: 3, coordinator: home.coordinator });
@@ -30,7 +35,7 @@ function twoNodes(...directives: readonly (readonly [string, string])[]) {
   return { home, there, other, session };
 }
 
-describe('CLIENT over a ring', () => {
+describe('CLIENT in a multi-node ring', () => {
   it('LIST shows the clients of all members that are up', async () => {
     const { home, there, session } = twoNodes();
     there.now(there.clients[1]?.session ?? session, 'client setname worker');
@@ -40,7 +45,7 @@ describe('CLIENT over a ring', () => {
     expect(await home.run(session, 'client list id 2 3')).to.match(/^id=3 .*\nid=2 .*\n$/);
   });
 
-  it('KILL ends clients of any member, and counts them', async () => {
+  it('KILL closes connections on any member and returns their count', async () => {
     const { home, there, other, session } = twoNodes();
     expect(await home.run(session, 'client kill id 2')).to.equal(1);
     expect(there.clients.map(({ killed }) => killed)).to.deep.equal([undefined, 'now']);
@@ -55,7 +60,7 @@ describe('CLIENT over a ring', () => {
     expect(home.clients[1]?.killed).to.equal(undefined);
   });
 
-  it('UNBLOCK reaches a client that waits at another member', async () => {
+  it('UNBLOCK wakes a client that is blocked on another member', async () => {
     const { home, there, session } = twoNodes();
     const waiting = there.clients[1]?.session;
     const unblocked: unknown[] = [];
@@ -66,13 +71,13 @@ describe('CLIENT over a ring', () => {
     expect(unblocked).to.deep.equal(['*nil']);
   });
 
-  it('says what is wrong with a command without asking others', () => {
+  it('reports syntax errors without contacting other members', () => {
     const { home, session } = twoNodes();
     expect(home.now(session, 'client list foo')).to.equal('-ERR syntax error');
     expect(home.now(session, 'client unblock 1 x')).to.match(/^-ERR CLIENT UNBLOCK reason/);
   });
 
-  it('speaks of one node alone where clients know the nodes', () => {
+  it('applies only to local connections in cluster mode', () => {
     const { home, session } = twoNodes(['cluster-enabled', 'yes']);
     expect(home.now(session, 'client unblock 1')).to.equal(0);
     expect(String(home.now(session, 'client list')).match(/^id=\d+/gm)).to.have.length(2);

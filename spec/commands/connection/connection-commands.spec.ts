@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Frame } from '../../support/fake-ports.ts';
 
-describe('PING of a node that does not serve', () => {
-  it('answers what every request, or every write, is told', () => {
+describe('PING during an outage', () => {
+  it('returns the outage error until the node recovers', () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.outage = 'MISCONF the disk is full';
@@ -14,7 +14,7 @@ describe('PING of a node that does not serve', () => {
 });
 
 describe('HELLO', () => {
-  it('introduces the node and switches the protocol', () => {
+  it('returns server information and switches the protocol version', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'hello 3 setname me')).to.deep.equal({
@@ -41,7 +41,7 @@ describe('HELLO', () => {
     ['hello 3 auth other x', '-WRONGPASS invalid username-password pair or user is disabled.'],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}' and changes nothing`, () => {
+    it(`rejects '${line}' without changing the protocol version`, () => {
       const frame = new Frame();
       const session = frame.connect();
       expect(frame.now(session, line)).to.equal(text);
@@ -49,7 +49,7 @@ describe('HELLO', () => {
     });
   }
 
-  it('needs AUTH where there is a password, and takes it in one go', () => {
+  it('requires authentication when a password is set, and accepts it through the AUTH option', () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     expect(frame.now(session, 'hello 3')).to.match(/^-NOAUTH HELLO must be called with the client/);
@@ -59,7 +59,7 @@ describe('HELLO', () => {
     expect(session.authenticated).to.equal(true);
   });
 
-  it('refuses a name with a space before it lets anybody in', () => {
+  it('does not authenticate the client when SETNAME contains a space', () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     const reply = frame.now(session, 'hello', '3', 'auth', 'default', 'secret', 'setname', 'a b');
@@ -69,7 +69,7 @@ describe('HELLO', () => {
 });
 
 describe('AUTH', () => {
-  it('lets in by password alone or with the user default', () => {
+  it('accepts the password with or without the username "default"', () => {
     for (const line of ['auth secret', 'auth default secret']) {
       const frame = new Frame({ password: 'secret' });
       const session = frame.connect();
@@ -78,7 +78,7 @@ describe('AUTH', () => {
     }
   });
 
-  it('refuses a wrong password, another user, and forgets nobody for it', () => {
+  it('rejects wrong credentials without logging out an authenticated client', () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     for (const line of ['auth wrong', 'auth other secret', 'auth default secret2']) {
@@ -92,7 +92,7 @@ describe('AUTH', () => {
     expect(session.authenticated).to.equal(true);
   });
 
-  it('says when there is no password to give', () => {
+  it('rejects AUTH without a username when no password is configured', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'auth x')).to.match(/^-ERR AUTH <password> called without any/);
@@ -102,7 +102,7 @@ describe('AUTH', () => {
 });
 
 describe('connection commands', () => {
-  it('PING and ECHO give back what they got', () => {
+  it('PING and ECHO return their argument', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'ping hi')).to.equal('hi');
@@ -112,14 +112,14 @@ describe('connection commands', () => {
     );
   });
 
-  it('QUIT answers and closes, with or without AUTH', () => {
+  it('QUIT replies OK and closes the connection, even before authentication', () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     expect(frame.now(session, 'quit')).to.equal('+OK');
     expect(session.closing).to.equal(true);
   });
 
-  it('SELECT takes the databases there are', () => {
+  it('SELECT accepts only valid database indexes', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'select 15')).to.equal('+OK');
@@ -129,7 +129,7 @@ describe('connection commands', () => {
     expect(session.db).to.equal(15);
   });
 
-  it('RESET makes the connection new, and asks for the password again', async () => {
+  it('RESET clears the connection state and requires authentication again', async () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     const lines = ['hello 3 auth default secret setname me', 'select 3', 'watch k', 'multi'];
@@ -146,7 +146,7 @@ describe('connection commands', () => {
     expect(watched.size).to.equal(0);
   });
 
-  it('RESET answers after CLIENT REPLY OFF', () => {
+  it('RESET replies even after CLIENT REPLY OFF', () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'client reply off');

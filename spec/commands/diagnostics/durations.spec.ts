@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
 
-describe('durations of a command', () => {
-  it('overestimate a percentile by at most 1/32', () => {
+describe('the command duration histogram', () => {
+  it('overestimates a percentile by at most 1/32', () => {
     for (let us = 1; us < 2 ** 31; us = Math.ceil(us * 1.02)) {
       const durations = new Durations();
       durations.add((us - 0.5) / 1000);
@@ -10,7 +10,7 @@ describe('durations of a command', () => {
     }
   });
 
-  it('report the percentiles of a skewed distribution', () => {
+  it('reports the percentiles of a skewed distribution', () => {
     const durations = new Durations();
     for (let call = 0; call < 98; call += 1) durations.add(0.1);
     durations.add(3);
@@ -19,7 +19,7 @@ describe('durations of a command', () => {
     expect(shares).to.deep.equal([100, 100, 3008, 50_176]);
   });
 
-  it('are 0 where there were no calls', () => {
+  it('reports a percentile of 0 when there are no samples', () => {
     expect(new Durations().percentileUs(50)).to.equal(0);
   });
 });

@@ -5,7 +5,7 @@ import { RequestNotes } from '../../../lib/commands/diagnostics/request-notes.ts
 const argument = fc.uint8Array({ maxLength: 140 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 40 });
 
-/** As Redis cuts what SLOWLOG shows. */
+/** Reference implementation of Redis' SLOWLOG argument truncation. */
 function cut(args: readonly Buffer[]): readonly string[] {
   const shown = args.slice(0, args.length > 32 ? 31 : 32).map((one) => {
     const rest = one.length > 128 ? `... (${one.length - 128} more bytes)` : '';
@@ -19,8 +19,8 @@ function texts(args: readonly Buffer[]): readonly string[] {
   return args.map((one) => one.toString('latin1'));
 }
 
-describe('request notes', () => {
-  it('show every open request as Redis cuts it, in whatever order they are answered', () => {
+describe('request capture for SLOWLOG', () => {
+  it('returns the arguments truncated as in Redis, whatever the order in which requests complete', () => {
     const requests = fc.array(fc.tuple(request, fc.nat(400)), { maxLength: 600 });
     fc.assert(
       fc.property(requests, (given) => {
@@ -41,7 +41,7 @@ describe('request notes', () => {
     );
   });
 
-  it('reuse a page only when none of its notes is open', () => {
+  it('reuses a page only after all its captures are released', () => {
     const notes = new RequestNotes();
     const long = Array.from({ length: 31 }, () => Buffer.alloc(128, 'x'));
     const { page: first } = notes;
@@ -55,7 +55,7 @@ describe('request notes', () => {
     expect(notes.page).not.to.equal(first);
   });
 
-  it('keep nothing of a request alive that was shown', () => {
+  it('copies the arguments instead of retaining the request buffers', () => {
     const args = [Buffer.from('SET'), Buffer.from('key')];
     const shown = new RequestNotes().shown(args);
     args[1]?.fill('x');

@@ -23,7 +23,7 @@ describe('the slow log', () => {
     },
   };
 
-  it('shows the latest of many that are answered at about the same time, and counts all', async () => {
+  it('keeps the newest entries of a burst of slow commands, and assigns ids to all of them', async () => {
     const frame = new Frame({
       rows: [...commandTable, slow],
       directives: [['slowlog-max-len', '3']],
@@ -57,7 +57,7 @@ describe('the slow log', () => {
     ],
   ];
   for (const [request, shown] of requests) {
-    it(`shows '${request}' without a password`, async () => {
+    it(`logs '${request}' with any password redacted`, async () => {
       const frame = new Frame({ directives: [['slowlog-log-slower-than', '0']] });
       const session = frame.connect();
       await frame.run(session, request);

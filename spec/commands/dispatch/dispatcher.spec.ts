@@ -10,7 +10,7 @@ import { errorPrefixes } from '../../../lib/commands/protocol/error-prefixes.ts'
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
 
-/** A command for the purpose of one spec. */
+/** Defines a test-only command. */
 function command(name: string, handler: Handler, more: Partial<Command> = {}): Command {
   return {
     name,
@@ -30,7 +30,7 @@ function frameWith(...rows: readonly Command[]): Frame {
 }
 
 describe('dispatcher', () => {
-  it('finds a command in any case', () => {
+  it('matches command names case-insensitively', () => {
     const frame = new Frame();
     const session = frame.connect();
     for (const name of ['ping', 'PING', 'PiNg']) {
@@ -39,7 +39,7 @@ describe('dispatcher', () => {
     expect(session.lastCommand).to.equal('ping');
   });
 
-  it('answers an unknown command with its name, its arguments and a space at the end', () => {
+  it('quotes the name and arguments of an unknown command, with a trailing space', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'FOO')).to.equal(
@@ -51,7 +51,7 @@ describe('dispatcher', () => {
     expect(session.lastCommand).to.equal('');
   });
 
-  it('cuts what it quotes of an unknown command where Redis does', () => {
+  it('truncates the unknown-command error at the same lengths as Redis', () => {
     const frame = new Frame();
     const session = frame.connect();
     const long = 'x'.repeat(300);
@@ -63,7 +63,7 @@ describe('dispatcher', () => {
     );
   });
 
-  it('has the rows of a pipeline fetched by its keys, but not for one request alone', () => {
+  it('prefetches the keys of a pipeline, but not of a single request', () => {
     const frame = new Frame();
     const requests = [['get', 'a'], ['ping'], ['echo', 'x'.repeat(65)], ['set', 'b', '1']];
     const pipeline = requests.map((words) => words.map((word) => Buffer.from(word)));
@@ -73,7 +73,7 @@ describe('dispatcher', () => {
     expect(frame.prefetched).to.deep.equal(['a', 'b']);
   });
 
-  it('never takes any bytes for a command that is not in the table', () => {
+  it('rejects arbitrary bytes as an unknown command', () => {
     const frame = new Frame();
     const session = frame.connect();
     const known = new Set(commandTable.map(({ name }) => name));
@@ -93,7 +93,7 @@ describe('dispatcher', () => {
     );
   });
 
-  it('refuses a wrong number of arguments by the full name', () => {
+  it('uses the full command name in arity errors', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'GET')).to.equal("-ERR wrong number of arguments for 'get' command");
@@ -102,7 +102,7 @@ describe('dispatcher', () => {
     expect(frame.now(session, 'CONFIG')).to.match(/'config' command$/);
   });
 
-  it('asks for AUTH before anything but the commands of the handshake', () => {
+  it('requires authentication for all commands except the handshake', () => {
     const frame = new Frame({ password: 'secret' });
     const session = frame.connect();
     expect(frame.now(session, 'GET k')).to.equal('-NOAUTH Authentication required.');
@@ -112,7 +112,7 @@ describe('dispatcher', () => {
     expect(frame.now(session, 'MULTI')).to.equal('+OK');
   });
 
-  it('makes a RedisError its text, thrown or late', async () => {
+  it('converts a RedisError to an error reply, whether thrown synchronously or asynchronously', async () => {
     const fails = new RedisError('TRYAGAIN later');
     const frame = frameWith(
       command('throws', () => {
@@ -131,7 +131,7 @@ describe('dispatcher', () => {
     expect(await frame.run(session, 'rejects')).to.equal('-TRYAGAIN later');
   });
 
-  it('refuses one request by words that no library repeats, or takes for a missing key', () => {
+  it('avoids per-request error prefixes that client libraries retry or treat as a missing key', () => {
     const ofAllRequests = new Set(['CLUSTERDOWN', 'LOADING']);
     const goRedisRepeats = /^(TRYAGAIN|READONLY|MASTERDOWN|NOREPLICAS)/;
     const phpredisHides = /^(ERR|NOSCRIPT|NOQUORUM|NOGOODSLAVE|WRONGTYPE|BUSYGROUP|NOGROUP)/;
@@ -149,7 +149,7 @@ describe('dispatcher', () => {
     ['io', /^-ERR the storage failed/],
   ] as const;
   for (const [code, text] of storeErrors) {
-    it(`says what a storage that is '${code}' means for the client`, () => {
+    it(`translates the storage error '${code}' to a client error`, () => {
       const frame = frameWith(
         command('breaks', () => {
           throw new StoreError(code);
@@ -159,7 +159,7 @@ describe('dispatcher', () => {
     });
   }
 
-  it('lets a fault of the program through, so that the node stops', async () => {
+  it('propagates an assertion failure so that the node stops', async () => {
     const fault = new AssertionFailure('never');
     const frame = frameWith(
       command('faulty', () => {
@@ -173,7 +173,7 @@ describe('dispatcher', () => {
     expect(outcome).to.equal(fault);
   });
 
-  it('knows which requests may overtake the wait of others', () => {
+  it('reports which pipelined commands may start before earlier ones have replied', () => {
     const frame = new Frame();
     const session = frame.connect();
     const overlaps = (line: string): Overlap =>
@@ -191,7 +191,7 @@ describe('dispatcher', () => {
 });
 
 describe('CLIENT REPLY', () => {
-  it('OFF silences everything until ON, which answers', async () => {
+  it('OFF suppresses all replies until ON, which replies OK', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.coordinator.late = true;
@@ -203,7 +203,7 @@ describe('CLIENT REPLY', () => {
     expect(await frame.run(session, 'GET k')).to.equal('v');
   });
 
-  it('SKIP silences exactly the next request, which may skip again', () => {
+  it('SKIP suppresses only the next reply, and can be chained', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'client reply skip')).to.equal(undefined);
@@ -215,7 +215,7 @@ describe('CLIENT REPLY', () => {
     expect(frame.now(session, 'PING')).to.equal('+PONG');
   });
 
-  it('ON answers although it is the request to skip', () => {
+  it('ON replies even directly after SKIP', () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'client reply skip');
@@ -223,14 +223,14 @@ describe('CLIENT REPLY', () => {
     expect(frame.now(session, 'PING')).to.equal('+PONG');
   });
 
-  it('refuses any other mode', () => {
+  it('rejects an unknown reply mode', () => {
     const frame = new Frame();
     expect(frame.now(frame.connect(), 'client reply maybe')).to.equal('-ERR syntax error');
   });
 });
 
 describe('CLIENT PAUSE', () => {
-  it('holds every command until it is over, and then runs them in their order', async () => {
+  it('delays all commands until the pause ends, then runs them in order', async () => {
     const frame = new Frame();
     const [pausing, other] = [frame.connect(), frame.connect()];
     expect(frame.now(pausing, 'client pause 100')).to.equal('+OK');
@@ -241,7 +241,7 @@ describe('CLIENT PAUSE', () => {
     expect(frame.now(other, 'PING')).to.equal('+PONG');
   });
 
-  it('leaves its answer to a command that turns replies on again', async () => {
+  it('sends the reply of a paused command that turns replies back on', async () => {
     for (const [line, wanted] of [
       ['client reply on', '+OK'],
       ['reset', '+RESET'],
@@ -256,7 +256,7 @@ describe('CLIENT PAUSE', () => {
     }
   });
 
-  it('WRITE holds what may write, and what its client sends behind that', async () => {
+  it('WRITE delays writes and any later commands of the same client', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(one, 'client pause 100 write');
@@ -268,7 +268,7 @@ describe('CLIENT PAUSE', () => {
     expect(await behind).to.equal('v');
   });
 
-  it('lets no request begin beside others, whose replies would count as unsent until its end', () => {
+  it('disables concurrent pipelining during a pause, so that earlier replies count as delivered', () => {
     const frame = new Frame();
     const session = frame.connect();
     const overlaps = () =>
@@ -282,7 +282,7 @@ describe('CLIENT PAUSE', () => {
     expect(overlaps()).to.equal(true);
   });
 
-  it('WRITE holds what Redis hands to replicas although it is no write', async () => {
+  it('WRITE delays PUBLISH, SPUBLISH and PFCOUNT, which Redis may replicate', async () => {
     for (const line of ['PUBLISH news 1', 'SPUBLISH news 1', 'PFCOUNT visitors']) {
       const frame = new Frame();
       const [one, two] = [frame.connect(), frame.connect()];
@@ -294,7 +294,7 @@ describe('CLIENT PAUSE', () => {
     }
   });
 
-  it('is the end of a request whose client leaves meanwhile', async () => {
+  it('drops a paused request when its client disconnects', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(two, 'client pause 100 write');
@@ -305,7 +305,7 @@ describe('CLIENT PAUSE', () => {
     expect(await frame.run(two, 'GET k')).to.equal(null);
   });
 
-  it('holds no request of a client whose input has ended', async () => {
+  it('drops a request instead of pausing it when the client has half-closed its connection', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(two, 'client pause 100 write');
@@ -316,7 +316,7 @@ describe('CLIENT PAUSE', () => {
     expect([one.closing, await frame.run(two, 'GET k')]).to.deep.equal([true, null]);
   });
 
-  it('WRITE holds an EXEC with a write in it', async () => {
+  it('WRITE delays an EXEC that contains a write', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(one, 'multi');
@@ -328,7 +328,7 @@ describe('CLIENT PAUSE', () => {
     expect(plain(await exec)).to.deep.equal(['+OK']);
   });
 
-  it('WRITE holds scripts that may write, and INFO counts the clients that wait', async () => {
+  it('WRITE delays scripts that may write, and INFO counts their clients as blocked', async () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     const blocked = async (): Promise<string | undefined> =>
@@ -343,7 +343,7 @@ describe('CLIENT PAUSE', () => {
     expect(await blocked()).to.equal('0');
   });
 
-  it('keeps the bytes of what it holds', async () => {
+  it('copies the arguments of a paused request', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'client pause 10');
@@ -354,7 +354,7 @@ describe('CLIENT PAUSE', () => {
     expect(plain(await reply)).to.equal('kept');
   });
 
-  it('only widens when asked again', async () => {
+  it('uses the later deadline and the stricter mode when pauses overlap', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'client pause 100 write');
@@ -377,15 +377,15 @@ describe('CLIENT PAUSE', () => {
     ],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}'`, () => {
+    it(`rejects '${line}'`, () => {
       const frame = new Frame();
       expect(frame.now(frame.connect(), line)).to.equal(text);
     });
   }
 });
 
-describe('statistics of commands', () => {
-  it('count calls, refusals and failures of each command, and errors by their first word', async () => {
+describe('command statistics', () => {
+  it('counts calls, rejections and failures per command, and errors by prefix', async () => {
     const frame = new Frame();
     const session = frame.connect();
     for (const line of ['SET k v', 'GET k', 'GET missing', 'GET', 'INCR k', 'NO SUCH']) {
@@ -400,7 +400,7 @@ describe('statistics of commands', () => {
     expect(text).to.contain('total_commands_processed:5\r\n');
   });
 
-  it('say what half, 99% and 99.9% of the calls of a command took at most', async () => {
+  it('reports p50, p99 and p99.9 latency per command', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'PING');
@@ -410,7 +410,7 @@ describe('statistics of commands', () => {
     );
   });
 
-  it('show the rate of the last moments', async () => {
+  it('computes instantaneous_ops_per_sec over a sliding window', async () => {
     const frame = new Frame();
     const session = frame.connect();
     for (let at = 0; at < 160; at += 1) frame.now(session, 'PING');
@@ -419,7 +419,7 @@ describe('statistics of commands', () => {
     expect(await frame.run(session, 'info stats')).to.match(/instantaneous_ops_per_sec:1\r/);
   });
 
-  it('are cleared by CONFIG RESETSTAT', async () => {
+  it('clears all counters on CONFIG RESETSTAT', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'GET');

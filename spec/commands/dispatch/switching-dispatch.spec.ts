@@ -1,4 +1,4 @@
-/** Clients stay connected while the node behind them becomes another one. */
+/** Tests that clients stay connected while the underlying node is replaced. */
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { SwitchingDispatch } from '../../../lib/commands/dispatch/switching-dispatch.ts';
@@ -6,8 +6,8 @@ import { Frame, plain } from '../../support/fake-ports.ts';
 
 const loading = '-LOADING Redis is loading the dataset in memory';
 
-describe('a dispatch that switches to another node', () => {
-  it('passes everything on, to whichever node is there', async () => {
+describe('SwitchingDispatch', () => {
+  it('routes requests to the current node, and replies LOADING during a switch', async () => {
     const [first, second] = [new Frame(), new Frame()];
     const session = first.connect();
     const dispatch = new SwitchingDispatch();
@@ -23,7 +23,7 @@ describe('a dispatch that switches to another node', () => {
     expect(dispatch.overlaps(session, [Buffer.from('get'), Buffer.from('a')])).to.equal(true);
     const next = new Deferred<{ readonly dispatch: Frame['dispatcher'] }>();
     const switched = dispatch.switchTo(Promise.resolve(next));
-    expect(await run('get a'), 'between two nodes').to.equal(loading);
+    expect(await run('get a'), 'during the switch').to.equal(loading);
     dispatch.prefetch([[Buffer.from('get'), Buffer.from('a')]]);
     expect(dispatch.overlaps(session, [Buffer.from('get'), Buffer.from('a')])).to.equal(false);
     const node = { dispatch: second.dispatcher, name: 'second' };
@@ -34,7 +34,7 @@ describe('a dispatch that switches to another node', () => {
     expect(first.now(session, 'get a')).to.equal('1');
   });
 
-  it('goes on refusing where the next node cannot start', async () => {
+  it('keeps replying LOADING when the new node fails to start', async () => {
     const frame = new Frame();
     const dispatch = new SwitchingDispatch();
     await dispatch.switchTo(Promise.resolve({ dispatch: frame.dispatcher }));

@@ -64,12 +64,12 @@ describe('Saves', () => {
     expect(await files.names()).to.have.members(others);
   });
 
-  it('takes the time from the dump of a version that kept no record', async () => {
+  it('reads the last save time from the dump header when there is no last-save file', async () => {
     await put('dump.rdb', new DumpFileWriter().head('0.1.0', 1_700_000_000_000));
     expect((await open()).lastAtMs).to.equal(1_700_000_000_000);
   });
 
-  it('reads version 1 of the record', async () => {
+  it('reads version 1 of the last-save file', async () => {
     await put('last-save', fixture);
     await put('dump.rdb', 'REDIS0010 0123456789abcdef');
     const saves = await open();
@@ -78,7 +78,7 @@ describe('Saves', () => {
     expect(await files.names()).to.have.members(['dump.rdb', 'last-save']);
   });
 
-  it('decodes a damaged record to a valid one or to nothing', () => {
+  it('decodes a damaged last-save file to either a valid record or undefined', () => {
     const offset = fc.nat(fixture.length);
     fc.assert(
       fc.property(offset, offset, fc.json(), (from, to, noise) => {

@@ -1,4 +1,4 @@
-/** DYN.RING: what operators see of the ring, and how they ask for changes. */
+/** Tests the replies of DYN.RING and the membership changes that it requests. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
@@ -23,7 +23,7 @@ function encoded(reply: Reply, protocol: 2 | 3): string {
 
 describe('DYN.RING', () => {
   let bench: CommandBench;
-  /** What the ring was asked for. */
+  /** The membership calls made so far, with their arguments. */
   let asked: unknown[][];
 
   beforeEach(() => {
@@ -54,7 +54,7 @@ describe('DYN.RING', () => {
     };
   });
 
-  it('passes changes on, of this node where none is named', async () => {
+  it('requests each membership change, defaulting to this node when none is named', async () => {
     await bench.answers([
       ['dyn.ring join 10.0.0.1 17001', '+OK'],
       ['dyn.ring leave', '+OK'],
@@ -73,7 +73,7 @@ describe('DYN.RING', () => {
     ]);
   });
 
-  it('refuses arguments that make no sense, and asks for nothing', async () => {
+  it('rejects invalid arguments without requesting a change', async () => {
     const port = '-ERR invalid peer port';
     const weight = '-ERR weight must be 1 to 1000';
     const syntax = '-ERR syntax error';
@@ -106,7 +106,7 @@ describe('DYN.RING', () => {
     expect(asked).to.deep.equal([]);
   });
 
-  it('answers when the change is agreed, or why it is not', async () => {
+  it('replies only once the change is agreed, or returns the error if it fails', async () => {
     const agreed = new Deferred<void>();
     bench.frame.changes.leave = () => agreed;
     const answer = bench.run('dyn.ring', 'leave', 'n2');
@@ -127,7 +127,7 @@ describe('DYN.RING', () => {
     expect(await bench.run('dyn.ring', 'leave')).to.equal('-ERR another change is in progress');
   });
 
-  it('plans every kind of change, by names', async () => {
+  it('PLAN previews every kind of change and identifies nodes by name', async () => {
     const plan = {
       moves: 2,
       lower_bound: 1,
@@ -152,7 +152,7 @@ describe('DYN.RING', () => {
     ]);
   });
 
-  it('shows a plan as a flat array in RESP2 and as a map in RESP3', async () => {
+  it('PLAN replies with a flat array in RESP2 and a map in RESP3', async () => {
     const { frame, session } = bench;
     const reply = await frame.start(session, 'dyn.ring plan join n3');
     const fields = [
@@ -164,13 +164,13 @@ describe('DYN.RING', () => {
     expect(lines(3)).to.equal(`%3 ${fields.replace('NIL', '_')}`);
   });
 
-  it('names owners', async () => {
+  it('OWNERS lists the owners of a key', async () => {
     await bench.answers([['dyn.ring owners a', ['n1']]]);
   });
 });
 
-describe('a node that must not serve', () => {
-  it('refuses everything but what tells why, or writes only', async () => {
+describe('a node that is not allowed to serve clients', () => {
+  it('rejects all but diagnostic commands, or only writes, depending on the restriction', async () => {
     const bench = new CommandBench();
     const text = 'CLUSTERDOWN this node was removed from its ring: start it empty';
     await bench.run('set', 'a', 1);
@@ -196,7 +196,7 @@ describe('a node that must not serve', () => {
     ]);
   });
 
-  it('aborts a batch whose writes were queued before', async () => {
+  it('aborts an EXEC whose writes were queued before writes were disabled', async () => {
     const bench = new CommandBench();
     const text = 'CLUSTERDOWN two processes run as this node';
     await bench.answers([

@@ -7,7 +7,7 @@ const syntax = '-ERR syntax error';
 const badContext = /^-BADCONTEXT /;
 
 for (const late of [false, true]) {
-  describe(`DYN commands, answers ${late ? 'late' : 'at once'}`, () => {
+  describe(`DYN commands with a coordinator that replies ${late ? 'late' : 'at once'}`, () => {
     let bench: CommandBench;
 
     beforeEach(() => {
@@ -19,7 +19,7 @@ for (const late of [false, true]) {
       return String(await bench.run(...args));
     }
 
-    it('DYN.GET answers the context and every live sibling, newest first', async () => {
+    it('DYN.GET returns the context and every live sibling, newest first', async () => {
       await bench.run('dyn.put', 'cart', '', 'milk');
       await bench.run('dyn.put', 'cart', '', 'bread');
       const context = await text('dyn.context', 'get', 'cart');
@@ -27,13 +27,13 @@ for (const late of [false, true]) {
       expect(await bench.run('get', 'cart')).to.equal('bread');
     });
 
-    it('DYN.GET of a key that nobody has written answers the empty context', () =>
+    it('DYN.GET returns an empty context for a key that was never written', () =>
       bench.answers([
         ['dyn.get nothing', ['', []]],
         ['dyn.context get nothing', ''],
       ]));
 
-    it('DYN.GET of a deleted key carries what has been deleted', async () => {
+    it('DYN.GET returns the context of the tombstone and no siblings for a deleted key', async () => {
       await bench.run('set', 'a', 1);
       await bench.run('del', 'a');
       const context = await text('dyn.context', 'get', 'a');
@@ -41,7 +41,7 @@ for (const late of [false, true]) {
       expect(await bench.run('dyn.get', 'a')).to.deep.equal([context, []]);
     });
 
-    it('DYN.PUT replaces what its context has seen and nothing else', async () => {
+    it('DYN.PUT replaces only the siblings that its context covers', async () => {
       const first = await text('dyn.put', 'cart', '', 'milk');
       const second = await text('dyn.put', 'cart', '', 'bread');
       await bench.run('dyn.put', 'cart', first, 'milk, eggs');
@@ -52,7 +52,7 @@ for (const late of [false, true]) {
       expect(await bench.run('dyn.get', 'cart')).to.have.deep.property('1', ['all']);
     });
 
-    it('DYN.DEL removes exactly what its context has seen', async () => {
+    it('DYN.DEL removes only the siblings that its context covers', async () => {
       const first = await text('dyn.put', 'cart', '', 'milk');
       await bench.run('dyn.put', 'cart', '', 'bread');
       await bench.run('dyn.del', 'cart', first);
@@ -61,7 +61,7 @@ for (const late of [false, true]) {
       expect(await bench.run('dyn.get', 'cart')).to.have.deep.property('1', ['bread']);
     });
 
-    it('DYN.PUT takes an expiry', async () => {
+    it('DYN.PUT accepts and validates an expiry option', async () => {
       await bench.run('dyn.put', 'a', '', 1, 'px', 700);
       expect(await bench.run('pttl', 'a')).to.equal(700);
       await bench.answers([
@@ -71,7 +71,7 @@ for (const late of [false, true]) {
       ]);
     });
 
-    it('a context that is damaged or of another key is refused before any write', async () => {
+    it('rejects a corrupt context, or the context of another key, without writing', async () => {
       const context = await text('dyn.put', 'a', '', 1);
       const other = await text('dyn.put', 'b', '', 1);
       const damaged = `${context.slice(0, -1)}${context.endsWith('A') ? 'B' : 'A'}`;
@@ -85,7 +85,7 @@ for (const late of [false, true]) {
       expect(await bench.run('dyn.context', 'describe', damaged)).to.match(badContext);
     });
 
-    it('DYN.CONTEXT merges, compares and describes', async () => {
+    it('DYN.CONTEXT merges, compares and describes contexts', async () => {
       const first = await text('dyn.put', 'a', '', 1);
       const second = await text('dyn.put', 'a', first, 2);
       const compared: readonly (readonly [string, string, string])[] = [
@@ -109,7 +109,7 @@ for (const late of [false, true]) {
       expect(await bench.run('dyn.context', 'describe', '')).to.deep.equal([]);
     });
 
-    it('DYN.QUORUM sets what every read and write of the connection waits for', async () => {
+    it('DYN.QUORUM sets R and W for all later commands on the connection', async () => {
       await bench.answers([
         ['dyn.quorum', { r: 2, w: 2, n: 3 }],
         ['dyn.quorum r 1 w 3', { r: 1, w: 3, n: 3 }],
@@ -136,7 +136,7 @@ for (const late of [false, true]) {
       expect(asked.map(({ w }) => w)).to.deep.equal([1, 1, 1, 1, 1, 3]);
     });
 
-    it('DYN.RING STATUS shows the members as they are when it is asked', async () => {
+    it('DYN.RING STATUS reports the current state of each member', async () => {
       const member = {
         id: '2'.repeat(40),
         name: 'n2',
@@ -160,7 +160,7 @@ for (const late of [false, true]) {
       }
     });
 
-    it('DYN.EXPLAIN shows where a key lies', async () => {
+    it('DYN.EXPLAIN reports the slot, partition, owners and hints of a key', async () => {
       await bench.run('set', 'foo', 1);
       expect(await bench.run('dyn.explain', 'foo')).to.deep.equal({
         slot: 12182,
@@ -174,7 +174,7 @@ for (const late of [false, true]) {
 }
 
 describe('DYN.HELP', () => {
-  it('names every DYN command and subcommand of the table', async () => {
+  it('lists every DYN command and subcommand in the command table', async () => {
     const help = Object.values(Object(await new CommandBench().run('dyn.help'))).join('\n');
     const ours = commandTable.filter(({ group }) => group === 'dynamo');
     for (const row of ours) {

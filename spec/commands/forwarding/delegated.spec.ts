@@ -1,4 +1,7 @@
-/** EXEC and MSETNX over a ring: where they run, and what travels. */
+/**
+ * Tests which node runs EXEC and MSETNX in a multi-node ring, and which state is forwarded with
+ * them.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { wireText } from '../../../lib/base/error-codes.ts';
@@ -7,7 +10,7 @@ import type { Session } from '../../../lib/commands/session/session.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
-/** Two nodes of one ring. Keys whose name begins with p are coordinated by the peer. */
+/** Two nodes of one ring. The peer coordinates the keys passed to the constructor. */
 class Pair {
   readonly home = new Frame({ n: 3 });
   readonly peer = new Frame({ n: 3, coordinator: this.home.coordinator });
@@ -59,8 +62,8 @@ describe('errors of forwarded commands', () => {
   }
 });
 
-describe('EXEC over a ring', () => {
-  it('runs at the coordinator of all its keys, and answers what that answered', async () => {
+describe('EXEC in a multi-node ring', () => {
+  it('forwards the transaction to the coordinator of its keys and relays the reply', async () => {
     const pair = new Pair('p');
     const lines = ['SET p 41', 'INCR p', 'GET p', 'INCRBY p x', 'GET p2', 'STRLEN p'];
     pair.home.coordinator.coordinators.set('p2', 'n2');
@@ -76,7 +79,7 @@ describe('EXEC over a ring', () => {
     expect(await pair.run('GET p')).to.equal('42');
   });
 
-  it('leaves the scripts in it known here, for EVALSHA when that node is gone', async () => {
+  it('caches forwarded scripts locally, so that EVALSHA works after the coordinator changes', async () => {
     const pair = new Pair('p');
     const [first, second] = [Buffer.from('return{1}'), Buffer.from('return{2}')];
     expect(await pair.exec(`EVAL ${first} 1 p`)).to.deep.equal([[1]]);
@@ -87,7 +90,7 @@ describe('EXEC over a ring', () => {
     expect(await pair.run(`EVALSHA ${sha1(second)} 1 p`)).to.deep.equal([2]);
   });
 
-  it('counts each command once: those of a transaction or script there, all others here', async () => {
+  it('counts commands inside a transaction or script on the coordinator, and all others locally', async () => {
     const pair = new Pair('p');
     const countsOf = async (frame: Frame): Promise<readonly string[]> => {
       const text = String(await frame.run(frame.connect(), 'info commandstats'));
@@ -111,7 +114,7 @@ describe('EXEC over a ring', () => {
     expect([pair.home.dispatcher.statistics.errors, errors]).to.deep.equal([1, 0]);
   });
 
-  it('lets scripts do there what their user may do, and no more', async () => {
+  it('enforces the ACL rules of the user on a forwarded script', async () => {
     const pair = new Pair('p');
     await pair.run('acl setuser u on nopass ~p +@all -set');
     await pair.run('auth u x');
@@ -129,7 +132,7 @@ describe('EXEC over a ring', () => {
     expect(pair.peers).to.deep.equal(['n2', 'n2', 'n2']);
   });
 
-  it('keeps scripts of such a user from members that would not check them', async () => {
+  it('does not forward the script of a restricted user to members that cannot enforce ACLs', async () => {
     const pair = new Pair('p');
     const requireAll = (_: string, what: string): never => {
       throw new RedisError(`ERR ${what} has to wait`);
@@ -144,7 +147,7 @@ describe('EXEC over a ring', () => {
     expect(pair.peers).to.deep.equal([]);
   });
 
-  it('hands db, R and W of the connection on', async () => {
+  it('forwards the database, R and W of the connection', async () => {
     const pair = new Pair('p');
     await pair.run('select 3');
     await pair.run('dyn.quorum r 1 w 3');
@@ -158,7 +161,7 @@ describe('EXEC over a ring', () => {
   });
 
   for (const change of ['SET p 2', 'SET h 2', 'DEL p'] as const) {
-    it(`has what is watched rechecked there: null after '${change}'`, async () => {
+    it(`rechecks watched keys on the coordinator and aborts after '${change}'`, async () => {
       const pair = new Pair('p', 'h');
       await pair.run('SET p 1');
       await pair.run('watch p h');
@@ -170,13 +173,13 @@ describe('EXEC over a ring', () => {
     });
   }
 
-  it('runs here where this node coordinates all its keys', async () => {
+  it('runs locally when this node coordinates all the keys', async () => {
     const pair = new Pair();
     expect(await pair.exec('SET a 1', 'INCR b')).to.deep.equal(['+OK', 1]);
     expect(pair.peers).to.deep.equal([]);
   });
 
-  it('runs here, holding nothing, where no node coordinates all', async () => {
+  it('runs locally without locks when the keys have no common coordinator', async () => {
     const pair = new Pair('p');
     let held = 0;
     const { coordinator } = pair.home;
@@ -195,14 +198,14 @@ describe('EXEC over a ring', () => {
 
   const staying = ['select 2', 'client id', 'wait 0 0', 'dyn.get p local', 'dyn.quorum', 'ping'];
   for (const line of staying) {
-    it(`runs here with '${line}', which speaks of this node or connection`, async () => {
+    it(`runs locally when the transaction contains '${line}', which depends on node or connection state`, async () => {
       const pair = new Pair('p');
       await pair.exec('SET p v', line);
       expect(pair.peers).to.deep.equal([]);
     });
   }
 
-  it('runs here under TRACK, whose contexts are here', async () => {
+  it('runs locally under DYN.CONTEXT TRACK, because the tracked contexts are local', async () => {
     const pair = new Pair('p');
     await pair.run('dyn.context track on');
     expect(await pair.exec('SET p v', 'GET p')).to.deep.equal(['+OK', 'v']);
@@ -213,7 +216,7 @@ describe('EXEC over a ring', () => {
     ['CLUSTERDOWN need 2 replicas, 1 reachable', '-UNAVAILABLE need 2 replicas, 1 reachable'],
     ['UNCERTAIN no answer', '-UNCERTAIN no answer'],
   ] as const) {
-    it(`answers the failure of the hop: ${answer}`, async () => {
+    it(`reports a forwarding failure as ${answer}`, async () => {
       const pair = new Pair('p');
       pair.home.delegate = () => {
         throw new RedisError(text);
@@ -225,13 +228,13 @@ describe('EXEC over a ring', () => {
     });
   }
 
-  it('is UNCERTAIN when the answer cannot be read', async () => {
+  it('returns UNCERTAIN when the reply from the coordinator cannot be decoded', async () => {
     const pair = new Pair('p');
     pair.home.delegate = () => Buffer.of(99);
     expect(await pair.exec('SET p v')).to.match(/^-UNCERTAIN the answer .* cannot be read/);
   });
 
-  it('is UNCERTAIN as a whole when a write of it is, at the peer too', async () => {
+  it('returns UNCERTAIN for the whole forwarded transaction when one write is uncertain', async () => {
     const pair = new Pair('p');
     pair.home.coordinator.refuse.set('p', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
     expect(await pair.exec('SET p v')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
@@ -239,12 +242,12 @@ describe('EXEC over a ring', () => {
   });
 });
 
-describe('what is to run here', () => {
+describe('a request routed to the local node', () => {
   for (const [what, answer] of [
     ['EXEC', [1]],
     ['MSETNX', 1],
   ] as const) {
-    it(`is sent to the new owners of its keys if those have changed before it began: ${what}`, async () => {
+    it(`forwards ${what} to the new coordinator if ownership changes before it starts`, async () => {
       const pair = new Pair();
       const { units, coordinator } = pair.home;
       units.ownersChange = () => coordinator.coordinators.set('p', 'n2');
@@ -255,8 +258,8 @@ describe('what is to run here', () => {
   }
 });
 
-describe('MSETNX over a ring', () => {
-  it('runs at the coordinator of all its keys', async () => {
+describe('MSETNX in a multi-node ring', () => {
+  it('runs on the coordinator of its keys', async () => {
     const pair = new Pair('p', 'q');
     expect(await pair.run('MSETNX p 1 q 2')).to.equal(1);
     expect(await pair.run('MSETNX p 3')).to.equal(0);
@@ -264,7 +267,7 @@ describe('MSETNX over a ring', () => {
     expect(pair.peers).to.deep.equal(['n2', 'n2']);
   });
 
-  it('is CROSSSLOT where no node coordinates all, and writes nothing', async () => {
+  it('returns CROSSSLOT and writes nothing when the keys have no common coordinator', async () => {
     const pair = new Pair('p');
     const crossSlot =
       '-CROSSSLOT no node owns all keys of this command: give them one {hash tag} in their names';
@@ -273,36 +276,36 @@ describe('MSETNX over a ring', () => {
     expect(await pair.run('EXISTS p here')).to.equal(0);
   });
 
-  it('does not travel again from within an EXEC that has', async () => {
+  it('is not forwarded a second time from inside a forwarded EXEC', async () => {
     const pair = new Pair('p', 'q');
     expect(await pair.exec('MSETNX p 1 q 2', 'MSETNX p 1')).to.deep.equal([1, 0]);
     expect(pair.peers).to.deep.equal(['n2']);
   });
 
-  it('answers the failure of the hop', async () => {
+  it('returns the error when forwarding fails', async () => {
     const pair = new Pair('p');
     pair.home.delegate = () => Promise.reject(new RedisError('UNCERTAIN no answer'));
     expect(await pair.run('MSETNX p 1')).to.equal('-UNCERTAIN no answer');
   });
 
-  it('refuses an odd number of arguments before it asks where', async () => {
+  it('rejects an odd number of arguments without forwarding', async () => {
     const pair = new Pair('p');
     expect(await pair.run('MSETNX p 1 q')).to.match(/^-ERR wrong number of arguments/);
     expect(pair.peers).to.deep.equal([]);
   });
 });
 
-describe('a batch from a peer', () => {
+describe('receiving a forwarded batch', () => {
   async function sample(): Promise<Buffer> {
     const pair = new Pair('p');
     await pair.run('watch p');
     await pair.exec('SET p v', 'GET p');
     const [body] = pair.bodies;
-    if (body === undefined) throw new Error('nothing has travelled');
+    if (body === undefined) throw new Error('no batch was forwarded');
     return body;
   }
 
-  it('is refused when it is damaged, and never a fault', async () => {
+  it('never raises an internal error on a corrupt or truncated batch', async () => {
     const body = await sample();
     await fc.assert(
       fc.asyncProperty(
@@ -321,7 +324,7 @@ describe('a batch from a peer', () => {
   });
 
   for (const line of ['SHUTDOWN', 'CONFIG GET *', 'CLIENT PAUSE 1', 'NO SUCH']) {
-    it(`is refused with '${line}' in it`, () => {
+    it(`rejects a batch that contains '${line}'`, () => {
       const args = line.split(' ').map((word) => Buffer.from(word));
       const parts = args.flatMap((word) => [Buffer.of(word.length), word]);
       const body = Buffer.concat([Buffer.of(0, 0, 0, 0, 1, args.length), ...parts]);

@@ -7,7 +7,7 @@ const noInteger = '-ERR value is not an integer or out of range';
 const sameObject = '-ERR source and destination objects are the same';
 
 for (const late of [false, true]) {
-  describe(`key commands, answers ${late ? 'late' : 'at once'}`, () => {
+  describe(`key commands with a coordinator that replies ${late ? 'late' : 'at once'}`, () => {
     let bench: CommandBench;
 
     beforeEach(() => {
@@ -15,7 +15,7 @@ for (const late of [false, true]) {
       bench.coordinator.late = late;
     });
 
-    it('RENAME and MOVE between nodes are uncertain when only the source stays', async () => {
+    it('non-atomic RENAME and MOVE return UNCERTAIN when the source cannot be deleted', async () => {
       bench.frame.units.isOff = true;
       await bench.run('mset', 'a', '1', 'm', '2');
       bench.coordinator.put = () => {
@@ -33,7 +33,7 @@ for (const late of [false, true]) {
       expect(await bench.run('mget', 'a', 'b')).to.deep.equal(['1', '1']);
     });
 
-    it('DEL, UNLINK, EXISTS and TOUCH count keys', () =>
+    it('DEL, UNLINK, EXISTS and TOUCH return the number of existing keys', () =>
       bench.answers([
         ['mset a 1 b 2 c 3', '+OK'],
         ['exists a', 1],
@@ -47,7 +47,7 @@ for (const late of [false, true]) {
         ['type a', '+string'],
       ]));
 
-    it('EXPIRE and its kin set, replace and end the time to live', () =>
+    it('the EXPIRE commands and PERSIST set, replace and remove a TTL', () =>
       bench.answers([
         ['expire a 10', 0],
         ['set a 1', '+OK'],
@@ -74,7 +74,7 @@ for (const late of [false, true]) {
         ['exists a', 0],
       ]));
 
-    it('EXPIRE takes its conditions', () =>
+    it('EXPIRE honours NX, XX, GT and LT, and rejects invalid arguments', () =>
       bench.answers([
         ['set a 1', '+OK'],
         ['expire a 10 xx', 0],
@@ -96,7 +96,7 @@ for (const late of [false, true]) {
         ['expire a -9223372036854775807', "-ERR invalid expire time in 'expire' command"],
       ]));
 
-    it('an expired key is gone for every reader', async () => {
+    it('hides an expired key from all read commands', async () => {
       await bench.run('set', 'a', 1, 'px', 10);
       await bench.frame.time.advance(9);
       expect(await bench.run('pttl', 'a')).to.equal(1);
@@ -144,7 +144,7 @@ for (const late of [false, true]) {
       ]);
     });
 
-    it('COPY and MOVE reach other databases', () =>
+    it('COPY and MOVE work across databases', () =>
       bench.answers([
         ['set a 1 ex 10', '+OK'],
         ['copy a b', 1],
@@ -172,7 +172,7 @@ for (const late of [false, true]) {
         ['get a', '2'],
       ]));
 
-    it('SCAN walks all keys by cursor', async () => {
+    it('SCAN returns every key over a full iteration', async () => {
       for (let at = 0; at < 25; at += 1) await bench.run('set', `key:${at}`, at);
       const found = new Set<string>();
       let cursor: unknown = '0';
@@ -185,16 +185,16 @@ for (const late of [false, true]) {
       expect(found.size).to.equal(25);
     });
 
-    it('SCAN looks on where few keys match, and gives as many as asked for where all do', async () => {
+    it('SCAN examines extra keys when few match, and returns COUNT keys when all match', async () => {
       for (let at = 0; at < 200; at += 1) await bench.run('set', `key:${at}`, at);
       expect(await bench.run('scan', '0', 'match', 'worker:*')).to.deep.equal(['0', []]);
       const page: unknown = await bench.run('scan', '0', 'match', 'key:*', 'count', 7);
       const [cursor, keys] = Array.isArray(page) ? page : [];
-      expect(cursor, 'in steps, which fit into an int').to.equal('7');
+      expect(cursor, 'the cursor is scaled to fit into 32 bits').to.equal('7');
       expect(keys).to.have.length(7);
     });
 
-    it('SCAN filters what it has found', () =>
+    it('SCAN filters by MATCH and TYPE, and rejects invalid arguments', () =>
       bench.answers([
         ['mset a 1 ab 2 b 3', '+OK'],
         ['scan 0 match a*', ['0', ['a', 'ab']]],
@@ -210,7 +210,7 @@ for (const late of [false, true]) {
         ['scan 0 foo', syntax],
       ]));
 
-    it('KEYS, RANDOMKEY and DBSIZE speak of the database of the connection', () =>
+    it('KEYS, RANDOMKEY and DBSIZE apply to the selected database', () =>
       bench.answers([
         ['randomkey', null],
         ['mset a 1 ab 2 b 3', '+OK'],
@@ -224,7 +224,7 @@ for (const late of [false, true]) {
         ['dbsize', 0],
       ]));
 
-    it('KEYS, SAVE and a large SCAN ask for pages that a busy ring gives in time', async () => {
+    it('KEYS, SAVE and a large SCAN read in pages small enough not to time out on a busy ring', async () => {
       const keys = Array.from({ length: 2500 }, (_, at) => `key:${at}`);
       await bench.run('mset', ...keys.flatMap((key) => [key, '1']));
       expect(await bench.run('keys', '*')).to.have.length(2500);
@@ -235,7 +235,7 @@ for (const late of [false, true]) {
       expect(await bench.run('save')).to.equal('+OK');
     });
 
-    it('SCAN gives a script longer pages as it goes on, because it runs again for each', async () => {
+    it('SCAN grows its page size inside a script, to limit re-executions', async () => {
       const keys = Array.from({ length: 500 }, (_, at) => `key:${at}`);
       await bench.run('mset', ...keys.flatMap((key) => [key, '1']));
       let pages = 0;
@@ -254,7 +254,7 @@ for (const late of [false, true]) {
       expect(pages).to.be.at.most(8);
     });
 
-    it('FLUSHDB empties one database, FLUSHALL all', () =>
+    it('FLUSHDB empties the selected database and FLUSHALL empties all databases', () =>
       bench.answers([
         ['set a 1', '+OK'],
         ['select 1', '+OK'],
@@ -269,7 +269,7 @@ for (const late of [false, true]) {
         ['dbsize', 0],
       ]));
 
-    it('OBJECT tells the encodings of Redis', async () => {
+    it('OBJECT reports the encodings and reference counts that Redis would', async () => {
       const noFrequency = '-ERR An LFU maxmemory policy is not selected, access frequency not';
       await bench.answers([
         ['set a 123', '+OK'],
@@ -292,7 +292,7 @@ for (const late of [false, true]) {
       expect(await bench.run('object', 'encoding', 'a')).to.equal('raw');
     });
 
-    it('MEMORY USAGE grows by the bytes of the value', async () => {
+    it('MEMORY USAGE grows with the size of the value', async () => {
       await bench.run('set', 'a', '');
       const empty = await bench.run('memory', 'usage', 'a');
       expect(empty).to.be.within(30, 100);

@@ -15,8 +15,8 @@ const position = fc.record({
   latitude: fc.double({ min: limits.south, max: limits.north - 1e-6, noNaN: true }),
 });
 
-describe('the grid of positions', () => {
-  it('gives back each position to less than a metre', () => {
+describe('the geohash grid', () => {
+  it('round-trips any position with an error of less than a metre', () => {
     fc.assert(
       fc.property(position, (given) => {
         const found = positionOfScore(scoreOfPosition(given));
@@ -26,7 +26,7 @@ describe('the grid of positions', () => {
     );
   });
 
-  it('has the positions of a cell between two scores, and no others', () => {
+  it('maps a cell to a score range that contains exactly the positions inside it', () => {
     fc.assert(
       fc.property(position, position, fc.integer({ min: 1, max: 26 }), (centre, other, step) => {
         const cell = cellAt(centre, step);
@@ -43,7 +43,7 @@ describe('the grid of positions', () => {
     );
   });
 
-  it('covers every shape that does not reach the edge of the map', () => {
+  it('finds cells that cover any search shape away from the edge of the map', () => {
     const near = fc.record({
       longitude: fc.double({ min: -120, max: 120, noNaN: true }),
       latitude: fc.double({ min: -60, max: 60, noNaN: true }),

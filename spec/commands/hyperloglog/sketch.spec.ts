@@ -13,13 +13,13 @@ function sketchOf(elements: readonly (string | number)[], bytesMax = sparseBytes
 
 describe('a HyperLogLog', () => {
   for (const size of [0, 1, 10, 100, 1000, 10_000, 100_000]) {
-    it(`counts ${size} different elements within 2 %`, () => {
+    it(`estimates ${size} distinct elements to within 2%`, () => {
       const elements = Array.from({ length: size }, (_, at) => at);
       expect(Number(sketchOf(elements).count)).to.be.closeTo(size, size * 0.02);
     });
   }
 
-  it('holds the same registers in both forms, whatever the order of the elements', () => {
+  it('has the same registers in sparse and dense encodings, regardless of insertion order', () => {
     const elements = fc.array(fc.nat(), { maxLength: 300 });
     fc.assert(
       fc.property(elements, (added) => {
