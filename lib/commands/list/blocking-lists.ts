@@ -1,4 +1,4 @@
-/** The blocking commands on lists: they wait until a list has an item. */
+/** Blocking list commands, which wait until a list has an element. */
 import { nullArray } from '../../redis/resp/reply.ts';
 import {
   blocking,
@@ -16,7 +16,7 @@ import { argument, firstKey } from '../protocol/arguments.ts';
 import { type End, endOf, ends, popFirst } from './items.ts';
 import { type EndsOf, moves } from './moving.ts';
 
-/** Clients that wait for elements of another kind stand in another line. */
+/** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
 const line = 'list';
 
 /** BLPOP and BRPOP. */
@@ -35,7 +35,10 @@ const blmpop = checked(
   }),
 );
 
-/** A target that holds something else ends the wait; such a source may become a list again. */
+/**
+ * Unblocks the client with an error if the destination has the wrong type. A source of the wrong
+ * type keeps it blocked, because that key may become a list again.
+ */
 const endOfMove: EndOfWait = async (refusal, call, args) => {
   const source = await glance(call, argument(args, 1));
   const target = await glance(call, argument(args, 2));
@@ -43,7 +46,7 @@ const endOfMove: EndOfWait = async (refusal, call, args) => {
   return elementsIn(source) === 'list' && hasNoPlace ? refusal : undefined;
 };
 
-/** BLMOVE and BRPOPLPUSH; `endsOf` names the ends of source and target. */
+/** Creates the handler of BLMOVE or BRPOPLPUSH. `parseEnds` selects the end of each list. */
 function moveAnd(endsOf: EndsOf): Handler {
   const waits = blocking({
     attempt: moves(endsOf),
@@ -69,7 +72,7 @@ export const blockingListCommands: readonly Command[] = [
     flags,
     keys: allButLast,
     since: '2.0.0',
-    summary: 'Remove and get the first item of a list, or wait until there is one',
+    summary: 'Remove and get the first element of a list, or block until one is available',
     syntax: 'key [key ...] timeout',
     handler: popAnd('left'),
   },
@@ -80,7 +83,7 @@ export const blockingListCommands: readonly Command[] = [
     flags,
     keys: allButLast,
     since: '2.0.0',
-    summary: 'Remove and get the last item of a list, or wait until there is one',
+    summary: 'Remove and get the last element of a list, or block until one is available',
     syntax: 'key [key ...] timeout',
     handler: popAnd('right'),
   },
@@ -91,7 +94,7 @@ export const blockingListCommands: readonly Command[] = [
     flags: ['write', 'blocking', 'movablekeys'],
     keyCountAt: 2,
     since: '7.0.0',
-    summary: 'Pop elements from the first list that has some, or wait until one has',
+    summary: 'Pop elements from the first non-empty list, or block until one is available',
     syntax: 'timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     handler: blmpop,
   },
@@ -102,7 +105,7 @@ export const blockingListCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'noscript', 'blocking'],
     keys: firstTwoArguments,
     since: '6.2.0',
-    summary: 'Move an item from one list to another, or wait until there is one',
+    summary: 'Move an element from one list to another, or block until one is available',
     syntax: 'source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     handler: moveAnd((args) => [endOf(args[3]), endOf(args[4])]),
   },
@@ -113,7 +116,8 @@ export const blockingListCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'noscript', 'blocking'],
     keys: firstTwoArguments,
     since: '2.2.0',
-    summary: 'Move the last item of a list to the front of another, or wait until there is one',
+    summary:
+      'Move the last element of a list to the head of another, or block until one is available',
     syntax: 'source destination timeout',
     handler: moveAnd(() => ['right', 'left']),
   },

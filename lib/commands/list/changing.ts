@@ -1,4 +1,4 @@
-/** Commands that change a list elsewhere than at its ends. */
+/** List writes other than pushes and pops: LSET, LINSERT, LREM and LTRIM. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
@@ -26,7 +26,7 @@ export const lset: OnElements = (items, call, args) => {
   return ok;
 };
 
-/** Whether an item goes before its pivot; else behind it. */
+/** Parses the direction of LINSERT: true for BEFORE, false for AFTER. */
 export function goesBefore(args: readonly Buffer[]): boolean {
   if (isWord(args[2], 'before')) return true;
   if (isWord(args[2], 'after')) return false;
@@ -43,7 +43,7 @@ export const linsert: OnElements = (items, call, args) => {
   return items.size;
 };
 
-/** The position of an item that will have this rank. */
+/** Generates a position (sort key) that places a new item at index `rank`. */
 function positionAt(items: KeyElements, rank: number, call: Call): string {
   const ranked = items.ranked('name');
   const mark = call.ports.system.random.u48();

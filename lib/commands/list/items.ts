@@ -1,7 +1,7 @@
 /**
- * What happens to the items of a list, for commands and for those that wait for an item: each
- * function can be called inside any unit of work. An item is an element: its name is its position,
- * its value the item.
+ * Push, pop and move operations shared by the blocking and non-blocking list commands. They can be
+ * called inside any transaction. A list item is stored as a collection element whose name is its
+ * position (a sort key) and whose value is the item.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
@@ -19,14 +19,14 @@ export type End = (typeof ends)[number];
 const pushEvents = { left: listEvent('lpush'), right: listEvent('rpush') } as const;
 const popEvents = { left: listEvent('lpop'), right: listEvent('rpop') } as const;
 
-/** `LEFT` or `RIGHT`. */
+/** Parses `LEFT` or `RIGHT`. */
 export function endOf(argument: Buffer | undefined): End {
   if (isWord(argument, 'left')) return 'left';
   if (isWord(argument, 'right')) return 'right';
   throw new RedisError(syntaxError);
 }
 
-/** Pushes items one after the other, so the last one becomes the outermost. */
+/** Pushes the values in order, so the last one ends up at the given end of the list. */
 export function push(
   call: Call,
   key: Buffer,
@@ -45,7 +45,7 @@ export function push(
   changed(call, key, pushEvents[end], items);
 }
 
-/** Takes up to so many items from an end, the outermost first. */
+/** Pops up to `count` items and returns them in pop order. */
 export function pop(
   call: Call,
   key: Buffer,
@@ -60,14 +60,17 @@ export function pop(
   return popped.map(({ value }) => value);
 }
 
-/** See `KeyElements.deleteAll`. */
+/**
+ * The list is rewritten, instead of deleting items one by one, if that saves more than this many
+ * writes. See `KeyElements.deleteAll`.
+ */
 const spareWrites = 1000;
 
 export function remove(items: KeyElements, removed: readonly Element[]): void {
   items.deleteAll(removed, spareWrites);
 }
 
-/** Takes an item from one list and pushes it to another, or to the same one. */
+/** Pops an item from one list and pushes it to another, which may be the same list. */
 export function move(
   call: Call,
   from: { readonly key: Buffer; readonly end: End },
@@ -76,14 +79,14 @@ export function move(
   const source = elementsToChange(call, from.key, 'list');
   const item = itemAt(source, from.end);
   if (item === undefined) return undefined;
-  // Pushed first, so that a list of one item which is moved within it keeps its expiry.
+  // Push before deleting, so that rotating a single-item list preserves its TTL.
   push(call, to.key, elementsToChange(call, to.key, 'list'), to.end, [item.value]);
   source.delete(item.name);
   changed(call, from.key, popEvents[from.end], source);
   return item.value;
 }
 
-/** Pops from the first list that has items; undefined: none has. */
+/** Pops from the first non-empty list. Returns undefined if all lists are empty. */
 export function popFirst(
   call: Call,
   { keys, end, count }: PopRequest<End>,

@@ -1,4 +1,4 @@
-/** Lists: the items of a key are its elements, in the order of their positions. */
+/** List commands. Each item is stored as a collection element, ordered by its position. */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
@@ -23,7 +23,7 @@ import { type End, endOf, ends, pop, popFirst, push } from './items.ts';
 import { type EndsOf, moves } from './moving.ts';
 import { lindex, lpos, lrange, ranksOf, searchOf } from './reading.ts';
 
-/** LPUSH and RPUSH; LPUSHX and RPUSHX, which make no new list. */
+/** Implements LPUSH and RPUSH or, with `mustExist`, LPUSHX and RPUSHX. */
 function pushing(end: End, needsList = false): OnElements {
   return (items, call, args) => {
     if (needsList && items.size === 0) return 0;
@@ -53,7 +53,7 @@ function popping(end: End): Handler {
   }, run);
 }
 
-/** LMOVE and RPOPLPUSH; `endsOf` says from where to where. */
+/** Creates the handler of LMOVE or RPOPLPUSH. `parseEnds` selects the end of each list. */
 function moving(endsOf: EndsOf): Handler {
   return checked(endsOf, moves(endsOf));
 }
@@ -154,7 +154,7 @@ const endCommands: readonly Command[] = [
     flags: ['write', 'movablekeys'],
     keyCountAt: 1,
     since: '7.0.0',
-    summary: 'Pop elements from the first list that has some',
+    summary: 'Pop elements from the first non-empty list',
     syntax: 'numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     handler: lmpop,
   },

@@ -1,8 +1,8 @@
 /**
- * LMOVE and its like. Where no node owns both lists, the item is taken from the one and pushed to
- * the other. Until it has arrived it counts as on its way to a client (replication/transactions/parcels.ts): if it
- * does not, or the node between them dies, it goes back. So it may be in both lists then, but it is
- * not lost.
+ * LMOVE and its variants. If no node owns both lists, the move runs as a pop followed by a push.
+ * The pop stays unacknowledged until the push succeeds (replication/transactions/parcels.ts), so
+ * the item is requeued if the push fails or this node dies in between. A failure can therefore
+ * leave the item in both lists, but cannot lose it.
  */
 import { mapKey } from '../../base/bytes.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
@@ -15,7 +15,7 @@ import { type End, move, pop, push } from './items.ts';
 
 export type EndsOf = (args: readonly Buffer[]) => readonly [from: End, to: End];
 
-/** `name source destination ...` as a unit of work. */
+/** Creates a handler that runs `COMMAND source destination ...` as a transaction. */
 export function moves(endsOf: EndsOf): Handler {
   return together(
     firstTwoKeys,
@@ -42,7 +42,7 @@ function pushing(end: End): Handler {
   });
 }
 
-/** Throws if the key holds something else than a list. */
+/** Runs LLEN, which throws WRONGTYPE if the key is not a list. */
 const length: Handler = reads('list', (items) => items.size);
 
 async function moveApart(
@@ -67,7 +67,7 @@ async function moveApart(
   return item;
 }
 
-/** Stands for the client until the item has arrived. */
+/** Creates an internal session that holds the unacknowledged pop until the push has succeeded. */
 function carrierFor({ ports, session }: Call): Session {
   const carrier = sessionOfPeer(ports);
   carrier.caller = session;

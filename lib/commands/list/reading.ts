@@ -1,4 +1,4 @@
-/** Commands that show items of a list and leave it as it is. */
+/** Read-only list commands: LRANGE, LINDEX and LPOS. */
 import { mapKey } from '../../base/bytes.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
@@ -8,7 +8,7 @@ import { argument, clampedInteger, integerWithin, Options } from '../protocol/ar
 
 const rankMax = Number.MAX_SAFE_INTEGER;
 
-/** The ranks that `start` and `stop` mean, `to` not included; both may count from the end. */
+/** Converts `start` and `stop`, which may be negative, to the index range [from, to). */
 export function ranksOf(
   args: readonly Buffer[],
   size: number,
@@ -25,7 +25,7 @@ export const lrange: OnElements = (items, call, args) => {
   return mapPaced(call, shown, ({ value }) => new Bulk(value));
 };
 
-/** The item of an index, which counts from the end if it is negative. */
+/** Returns the item at `index`. A negative index counts from the tail. */
 export function itemAt(items: Parameters<OnElements>[0], index: Buffer): Element | undefined {
   const rank = clampedInteger(index);
   return items.ranked('name').at(rank < 0 ? items.size + rank : rank);
@@ -35,11 +35,14 @@ export const lindex: OnElements = (items, _, args) =>
   items.size === 0 ? null : bulkOf(itemAt(items, argument(args, 2))?.value);
 
 export interface Search {
-  /** The first match that counts; negative: from the end of the list. */
+  /** RANK: the first match to return. A negative rank searches from the tail. */
   readonly rank: number;
-  /** How many matches are shown, 0: all; undefined: one, not in an array. */
+  /**
+   * COUNT: the number of matches to return, or 0 for all. If undefined, the reply is a single index
+   * instead of an array.
+   */
   readonly count: number | undefined;
-  /** How many items are compared; 0: all. */
+  /** MAXLEN: the maximum number of items to compare, or 0 for no limit. */
   readonly itemsMax: number;
 }
 

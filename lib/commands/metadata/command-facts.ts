@@ -1,13 +1,16 @@
 /**
- * Facts about commands that are not in their rows: how they use their keys, their categories, tips
- * for clients that spread requests over nodes, and what they cost. Only exceptions are here;
- * `categories.ts`, `key-access.ts` and `server/command-info.ts` have the rules.
+ * Command attributes that are not part of the command table: key access flags, ACL categories, tips
+ * for cluster clients and time complexity. Only exceptions are listed here. The defaults are in
+ * `categories.ts`, `key-access.ts` and `server/command-info.ts`.
  */
 
-/** Names of the flags of a key specification, as Redis documents them. */
+/** The flags of a key specification, named as in the Redis documentation. */
 export type Access = readonly string[];
 
-/** Full name -> flags of each key specification; two where the keys are used differently. */
+/**
+ * Key specification flags by full command name. A command has two entries if it uses its keys in
+ * different ways, such as source and destination.
+ */
 export const keyAccess: ReadonlyMap<string, readonly Access[]> = new Map([
   ...named('getdel', [['RW', 'access', 'delete']]),
   ...named('setnx msetnx', [['OW', 'insert']]),
@@ -129,7 +132,7 @@ export const commandTips: ReadonlyMap<string, readonly string[]> = new Map([
   ...named('script|kill', [allShards, 'response_policy:one_succeeded']),
 ]);
 
-/** Categories that replace the one of the group. */
+/** ACL categories that override the default category of the command's group. */
 export const groupCategories: ReadonlyMap<string, readonly string[]> = new Map([
   ...named('wait readonly readwrite asking command command|count', ['connection']),
   ...named('command|info command|docs command|list', ['connection']),
@@ -143,7 +146,7 @@ export const groupCategories: ReadonlyMap<string, readonly string[]> = new Map([
   ...named('memory|usage memory|help', []),
 ]);
 
-/** All other commands are O(1). */
+/** Time complexity for COMMAND DOCS. Commands that are not listed are O(1). */
 export const complexities: ReadonlyMap<string, string> = new Map([
   ...named('client object memory config cluster debug xgroup xinfo', 'Depends on subcommand.'),
   ...named('client|list client|kill', 'O(N) where N is the number of client connections'),
@@ -159,7 +162,7 @@ export const complexities: ReadonlyMap<string, string> = new Map([
   ...named('script|load', 'O(N) with N being the length in bytes of the script body.'),
   ...named('script|exists script|flush', 'O(N) with N being the number of scripts'),
   ...named('mget mset msetnx del unlink exists touch watch', 'O(N) where N is the number of keys'),
-  ...named('lrange lpos', 'O(N) where N is the number of elements that are looked at'),
+  ...named('lrange lpos', 'O(N) where N is the number of elements examined'),
   ...named('linsert lrem', 'O(N) where N is the length of the list'),
   ...named('lpush rpush lpushx rpushx', 'O(N) where N is the number of elements that are pushed'),
   ...named('lpop rpop lmpop ltrim', 'O(N) where N is the number of elements that are removed'),
@@ -179,24 +182,31 @@ export const complexities: ReadonlyMap<string, string> = new Map([
   ...named('bitop', 'O(N) where N is the length of the longest value'),
   ...named('bitcount bitpos getrange substr', 'O(N) where N is the length of the value'),
   ...named('scan hscan sscan zscan', 'O(1) for every call, O(N) for a complete iteration'),
-  ...named('hset hmset hmget hdel', 'O(N) where N is the number of fields named'),
+  ...named('hset hmset hmget hdel', 'O(N) where N is the number of specified fields'),
   ...named('hgetall hkeys hvals', 'O(N) where N is the size of the hash'),
-  ...named('sadd srem smismember', 'O(N) where N is the number of members named'),
+  ...named('sadd srem smismember', 'O(N) where N is the number of specified members'),
   ...named('smembers', 'O(N) where N is the size of the set'),
   ...named('hrandfield srandmember spop', 'O(N) where N is the count'),
   ...named(
     'sinter sinterstore sintercard sdiff sdiffstore',
-    'O(N*M) where N is the size of the set that is looked through and M is the number of sets',
+    'O(N*M) where N is the size of the scanned set and M is the number of sets',
   ),
   ...named('sunion sunionstore', 'O(N) where N is the number of members in all sets'),
-  ...named('zadd zrem', 'O(M*log(N)) where N is the size of the sorted set, M the members named'),
-  ...named('zmscore', 'O(N) where N is the number of members named'),
+  ...named(
+    'zadd zrem',
+    'O(M*log(N)) where N is the size of the sorted set and M the number of specified members',
+  ),
+  ...named('zmscore', 'O(N) where N is the number of specified members'),
   ...named('zincrby zrank zrevrank zcount zlexcount', 'O(log(N)) where N is the size of the set'),
-  ...named('geoadd', 'O(M*log(N)) where N is the size of the index, M the members named'),
-  ...named('geopos geohash', 'O(N) where N is the number of members named'),
+  ...named(
+    'geoadd',
+    'O(M*log(N)) where N is the size of the index and M the number of specified members',
+  ),
+  ...named('geopos geohash', 'O(N) where N is the number of specified members'),
   ...named(
     'geosearch geosearchstore georadius georadiusbymember georadius_ro georadiusbymember_ro',
-    'O(N+M*log(M)) where N is the number of members around the shape, M that of those inside',
+    'O(N+M*log(M)) where N is the number of members around the shape and M the number ' +
+      'inside it',
   ),
   ...named('zrandmember', 'O(N) where N is the count'),
   ...named(
@@ -209,7 +219,7 @@ export const complexities: ReadonlyMap<string, string> = new Map([
   ),
   ...named(
     'zunion zunionstore zinter zinterstore zdiff zdiffstore zintercard',
-    'O(N)+O(M*log(M)) where N is the size of all sets together, M that of the result',
+    'O(N)+O(M*log(M)) where N is the total size of the input sets and M the size of the result',
   ),
   ...named('sort sort_ro', 'O(N*log(N)) where N is the number of elements'),
   ...named('dump restore restore-asking', 'O(N) where N is the size of the value'),

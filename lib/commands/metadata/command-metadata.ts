@@ -5,7 +5,7 @@
 import type { LookUp } from '../../storage/replica/look-up.ts';
 import { isWord } from '../protocol/arguments.ts';
 
-/** Redis' names, as COMMAND INFO prints them. */
+/** Redis command flags, as reported by COMMAND INFO. */
 type CommandFlag =
   | 'write'
   | 'readonly'
@@ -27,14 +27,14 @@ type CommandFlag =
   | 'skip_monitor'
   | 'no_mandatory_keys';
 
-/** Positions in the argument list, the name being 0; last may count from the end (-1). */
+/** Argument indexes of a command's keys. The command name is 0, and -1 is the last argument. */
 export interface KeyPositions {
   readonly first: number;
   readonly last: number;
   readonly step: number;
 }
 
-/** `from`: the first argument that may be the word (lower case). */
+/** A lowercase keyword that introduces keys. The search for it starts at argument `from`. */
 export interface KeyWord {
   readonly word: string;
   readonly from: number;
@@ -60,75 +60,91 @@ export type CommandGroup =
   | 'dynamo';
 
 /**
- * How a command reaches its keys.
- *   read       asks a quorum
- *   overwrite  a plain write: its first owner stores it at once, whatever is there
- *   change     reads, then writes, at the first owner, which keeps the order of those that come
- *   unit       a unit of work: waits for those before it, and shares the next turn with others
- *   edit       as a change or as a unit, behind the other edits of its key (edit-lines.ts)
+ * How a command accesses its keys.
+ *   read       a quorum read
+ *   overwrite  a blind write, which the coordinator stores without reading first
+ *   change     a read-modify-write, which the coordinator runs in arrival order
+ *   unit       a transaction, queued behind earlier ones and batched with other waiters
+ *   edit       a `change` or `unit`, queued behind other edits of the key (edit-lines.ts)
  *   context    DYN.PUT, DYN.DEL
- *   local      asks this node alone
+ *   local      served by this node only
  */
 export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'edit' | 'context' | 'local';
 
 /**
- * Whether a request may start while earlier ones of its connection are unanswered; any other starts
- * when all of them are answered, and nothing starts until it is answered itself. `when decided`: it
- * may start, but what comes behind it only once its answer is certain but for the commit. `in
- * line`: it may start behind others of its kind, and nothing else behind it.
+ * Whether a pipelined request may start while earlier requests of its connection are in flight.
+ *
+ * - `true`: it may.
+ * - `false`: it waits for all earlier replies, and later requests wait for its reply.
+ * - `when decided`: it may start, but later requests wait until it has executed and only its commit
+ *   is pending.
+ * - `in line`: it may queue behind requests of the same kind. Requests of other kinds wait.
  */
 export type Overlap = boolean | 'when decided' | 'in line';
 
 /**
- * Beyond so many arguments a request is large: it runs in slices of so many keys, with room for
- * others in between, so it does not overlap, and its bytes are copied when it is admitted.
+ * A request with more arguments than this runs in slices of this many keys and yields to other
+ * clients between slices. It therefore cannot overlap other requests of its connection, and its
+ * arguments are copied on admission.
  */
 export const largeRequestArguments = 1024;
 
 /** The declarative part of a row of the command table. */
 export interface CommandSpec {
-  /** Lower case; a subcommand is named without its parent. */
+  /** Lowercase name. A subcommand's name does not include its parent. */
   readonly name: string;
-  /** Number of arguments with the name (and the parent's); negative: at least so many. */
+  /** Argument count, including the command and subcommand names. A value of -n means at least n. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   readonly keys?: KeyPositions;
-  /** Shard channels: clients that spread requests over nodes treat them as keys. */
+  /** Positions of shard channels, which cluster clients route like keys. */
   readonly channels?: KeyPositions;
-  /** Where the number of (further) keys stands, which follow it: `EVAL script numkeys key ...`. */
+  /**
+   * Index of the `numkeys` argument that precedes a list of keys: `EVAL script numkeys key ...`.
+   */
   readonly keyCountAt?: number;
-  /** The keys are the first half of what follows this word: `XREAD STREAMS key key id id`. */
+  /**
+   * The keys are the first half of the arguments after this keyword: `XREAD STREAMS key key id id`.
+   */
   readonly keysBehind?: KeyWord;
-  /** One more key follows each of these words, where it is there: `GEORADIUS ... STORE key`. */
+  /** Optional keywords that are each followed by a destination key: `GEORADIUS ... STORE key`. */
   readonly targetsBehind?: readonly KeyWord[];
-  /** It names no keys, and does nothing inside a unit of work before that is committed. */
+  /** The command has no keys, and inside a transaction its effect is deferred until the commit. */
   readonly takesEffectOnCommit?: true;
-  /** It uses only the elements that it names; `byName` sets this with the handler. */
+  /**
+   * The command accesses only the elements named in its arguments. `byName` sets this together with
+   * the handler.
+   */
   readonly looksUp?: LookUp;
-  /** It is no write, but Redis hands it to replicas: CLIENT PAUSE WRITE holds it. */
+  /**
+   * The command is not a write, but Redis propagates it to replicas, so CLIENT PAUSE WRITE blocks
+   * it.
+   */
   readonly mayReplicate?: true;
   readonly group: CommandGroup;
-  /** Redis version that introduced it; for our own the Redynamo version. */
+  /** The Redis version that introduced the command, or the Redynamo version for an extension. */
   readonly since: string;
-  /** One sentence without a stop. */
+  /** One sentence without a trailing period. */
   readonly summary: string;
   /** Grammar of the arguments, for COMMAND DOCS and HELP: `key value [NX | XX]`. */
   readonly syntax: string;
   /**
-   * True: may start while earlier commands of its connection are unanswered, because the replica
-   * keeps the order per key (over a ring: as far as `path` allows). `when decided`: on a node that
-   * is alone in its ring, and others may start behind it once it has decided. All others start
-   * alone and let nothing overtake them.
+   * If true, the command may start while earlier commands of its connection are in flight, because
+   * the replica preserves per-key order (in a ring, as far as `path` allows). `when decided`
+   * permits this on a single-node ring, and lets later commands start once this one has executed.
+   * By default a command runs exclusively on its connection.
    */
   readonly overlaps?: Overlap;
   /**
-   * How it reaches its keys over a ring; left out: `read` for what is readonly, `change` for the
-   * rest.
+   * How the command accesses its keys in a ring. Defaults to `read` for read-only commands and to
+   * `change` otherwise.
    */
   readonly path?: AccessPath | ((args: readonly Buffer[]) => AccessPath);
-  /** Its first argument is a script, which clients may name by its SHA1 from then on. */
+  /** The first argument is the source of a script, which clients may later invoke by its SHA1. */
   readonly takesSource?: true;
-  /** Speaks of connections and not of keys, and may be asked by other members. */
+  /**
+   * The command operates on connections rather than keys, and peers may forward it to this node.
+   */
   readonly ofMembers?: true;
 }
 
@@ -144,7 +160,7 @@ export interface CommandMetadata {
   keysOf(args: readonly Buffer[]): readonly Buffer[];
 }
 
-// Where the keys of a request lie, for the rows of the command table.
+// Common key positions for the command table.
 
 /** `GET key` */
 export const firstArgument: KeyPositions = { first: 1, last: 1, step: 1 };
@@ -159,13 +175,19 @@ export const everySecondArgument: KeyPositions = { first: 1, last: -1, step: 2 }
 /** `OBJECT ENCODING key` */
 export const secondArgument: KeyPositions = { first: 2, last: 2, step: 1 };
 
-/** The keys behind their number; none if that is not one: the command itself says so. */
+/**
+ * Returns the keys that follow `numkeys`, or none if the count is invalid. The handler reports the
+ * error.
+ */
 export function countedKeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
   const count = Number(args[countAt]?.toString('latin1'));
   return Number.isInteger(count) && count > 0 ? args.slice(countAt + 1, countAt + 1 + count) : [];
 }
 
-/** None if the grammar is wrong: the command itself says so. */
+/**
+ * Returns the first half of the arguments after the keyword, or none if it is missing. The handler
+ * reports syntax errors.
+ */
 export function keysBehindWord(
   args: readonly Buffer[],
   { word, from }: KeyWord,
@@ -175,7 +197,9 @@ export function keysBehindWord(
   return args.slice(at + 1, at + 1 + count);
 }
 
-/** The key behind each of these words that is there, and behind the last where one is repeated. */
+/**
+ * Returns the key that follows each keyword present. If a keyword is repeated, the last one wins.
+ */
 export function targetKeys(
   args: readonly Buffer[],
   targetsBehind: readonly KeyWord[],

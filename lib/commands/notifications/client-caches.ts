@@ -1,14 +1,16 @@
 /**
- * Client-side caching: which clients keep what they have read, and are told when it changes.
+ * Client-side caching (CLIENT TRACKING): tracks the keys that clients cache and sends
+ * invalidations.
  *
- * By default the node remembers the keys that a client reads, and tells it once when one of them
- * changes; in broadcast mode a client hears of every key with its prefixes, of those that change
- * together in one message for each prefix. Over a ring a node with such clients has the other
- * members send it the keys that they change, and hears that all have changed where some of that may
- * have been lost (cluster/pubsub/ring-peers.ts) or never told (`untold-changes.ts`).
+ * In the default mode, the node records the keys that a client reads and sends one invalidation
+ * when such a key changes. In broadcast mode, a client is notified of every key that matches its
+ * prefixes; keys that change together are batched into one message per prefix. In a ring, a node
+ * with tracking clients subscribes to the key changes of its peers. It invalidates all keys if a
+ * notification may have been lost (cluster/pubsub/ring-peers.ts) or never sent
+ * (`untold-changes.ts`).
  *
- * Invariant: an answer that was read before a change leaves before the news of that change, so a
- * client never keeps an old value for good.
+ * Invariant: a reply that was read before a change is sent before the invalidation for that change,
+ * so a client never caches a stale value indefinitely.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { after, isExpected, isLater, type Later, outcomeOf } from '../../base/later.ts';
@@ -23,9 +25,9 @@ import type { Caching, Session } from '../session/session.ts';
 import { isSubscribed } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 
-/** Where clients of RESP2 listen for a client that redirects to them. */
+/** The channel on which RESP2 clients receive redirected invalidations. */
 const invalidateChannel = Buffer.from('__redis__:invalidate');
-/** What follows it runs as soon as the present turn is over. */
+/** Callbacks chained to this promise run at the end of the current tick. */
 const turnOver = Promise.resolve();
 const noPrefix: readonly Buffer[] = [Buffer.alloc(0)];
 
@@ -43,7 +45,7 @@ export interface ChangeWatch {
 
 interface Change {
   readonly key: Buffer;
-  /** Left out: several clients, one of another node, or none. */
+  /** The client that changed the key. Undefined if several clients did, or no local client did. */
   readonly by: Session | undefined;
 }
 
@@ -59,17 +61,20 @@ export class ClientCaches implements Subscriber {
   readonly #settings: Settings;
   readonly #pubsub: PubSub;
   readonly #timers: Timers;
-  /** Ids of clients, by the keys that they have read. */
+  /** Maps each tracked key to the ids of the clients that have read it. */
   readonly #readers = new LinkedMap<string, Set<number>>();
   readonly #tracking = new Map<number, Client>();
-  /** By the id of a client: what takes back its `onLeave`. */
+  /** For each client id, the function that removes its `onLeave` listener. */
   readonly #stays = new Map<number, () => void>();
-  /** Whether other members are to send their changes, and when all of them do. */
+  /**
+   * Whether this node subscribes to its peers' key changes. `#subscribed` resolves once all have
+   * confirmed.
+   */
   #isListening = false;
   #heard: Later<void> = undefined;
   /** Clients in broadcast mode. */
   readonly #broadcast = new Set<Client>();
-  /** They hear of these when the turn is over. */
+  /** Changes to send to the broadcast clients at the end of the current tick. */
   #changed = new Map<string, Change>();
   readonly #watches = new Set<ChangeWatch>();
   #itemCount = 0;
@@ -93,22 +98,24 @@ export class ClientCaches implements Subscriber {
     };
   }
 
-  /** How many clients keep what they read, or hear of all. */
+  /** Number of clients with tracking enabled, in any mode. */
   get count(): number {
     return this.#tracking.size;
   }
 
-  /** How many clients are remembered as readers of the key. */
+  /** Returns the number of clients tracking the key. */
   readersOf(key: Buffer): number {
     return this.#readers.get(mapKey(key))?.size ?? 0;
   }
 
-  /** Whether changes have to be told, here or to other members. */
+  /** True if a local client or a peer must be notified of key changes. */
   get isOn(): boolean {
     return this.#tracking.size > 0 || this.#pubsub.topics.has('changes');
   }
 
-  /** Settles once the changes of all members that are up arrive. */
+  /**
+   * Enables tracking for a client. Resolves once every live peer is sending its key changes here.
+   */
   begin(client: Client, caching: Caching): Later<void> {
     const { session } = client;
     if (session.caching === undefined) {
@@ -133,7 +140,7 @@ export class ClientCaches implements Subscriber {
     this.#broadcast.delete(client);
     if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
     this.#clearReaders();
-    // Another client may begin while the subscription of the last one is still told around.
+    // Another client may enable tracking while the subscription is still propagating to the peers.
     void after(this.#heard, () => {
       if (this.#tracking.size > 0 || !this.#isListening) return;
       this.#isListening = false;
@@ -141,7 +148,7 @@ export class ClientCaches implements Subscriber {
     });
   }
 
-  /** A command that only reads begins. The keys are borrowed. */
+  /** Tracks the keys of a read-only command as it starts. The key buffers are borrowed. */
   reads(session: Session, keys: readonly Buffer[]): void {
     if (!tracksReads(session)) return;
     const collected = session.caching?.collected;
@@ -156,7 +163,7 @@ export class ClientCaches implements Subscriber {
     return this.#readers.get(mapKey(key))?.has(id) === true;
   }
 
-  /** Records changes until `answer` arrives or fails. */
+  /** Records key changes until `reply` resolves or rejects. */
   watch({ id }: Session, answer: Later<unknown>): ChangeWatch {
     const watch = { clientId: id, changed: new Map<string, boolean>() };
     this.#watches.add(watch);
@@ -209,13 +216,13 @@ export class ClientCaches implements Subscriber {
     this.#invalidate(key, by, isUnread);
   }
 
-  /** A database was emptied. */
+  /** Invalidates all keys on all nodes, as required after a database is flushed. */
   flushed(): void {
     this.#pubsub.sendElsewhere('changes', changesTopic, allChanged);
     this.#invalidateAll();
   }
 
-  /** From another member. */
+  /** Handles a change notification from a peer. */
   push(message: Reply): void {
     if (!Buffer.isBuffer(message)) return;
     if (message[0] === allChanged[0]) this.#invalidateAll();
@@ -239,7 +246,10 @@ export class ClientCaches implements Subscriber {
     this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
   }
 
-  /** The client `exceptId` is not told. It stays a reader: it may have read the new value. */
+  /**
+   * Sends an invalidation to every reader of the key except `exceptId`. That client stays tracked,
+   * because it may have read the new value.
+   */
   #tellReaders(key: Buffer, text: string, exceptId: number | undefined): void {
     const readers = this.#readers.get(text);
     if (readers === undefined) return;
@@ -272,7 +282,7 @@ export class ClientCaches implements Subscriber {
     for (const client of this.#tracking.values()) this.#tell(client, null);
   }
 
-  /** `keys` null: all. */
+  /** Sends an invalidation to the client or its redirect target. Null invalidates all keys. */
   #tell(client: Client, keys: readonly Buffer[] | null): void {
     const { caching } = client.session;
     if (caching === undefined) return;
@@ -289,7 +299,9 @@ export class ClientCaches implements Subscriber {
     }
   }
 
-  /** As in Redis: the clients forget some key, and so may the node. */
+  /**
+   * Enforces tracking-table-max-keys. As in Redis, an evicted key is invalidated on its clients.
+   */
   #forgetBeyondLimit(evictionsMax: number = evictionsPerTick): void {
     const keysMax = this.#settings.number('tracking-table-max-keys');
     if (keysMax === 0) return;

@@ -1,10 +1,9 @@
 /**
- * Tells that a key has changed: to clients that keep what they have read (`client-caches.ts`), and
- * as Redis' keyspace events, messages to channels that are named after the key and the event.
- * `key-notes.ts` calls it for every write of every command, so a command has nothing to do for its
- * events; which one a write tells stands in `eventsOf`.
+ * Publishes key changes as client-side caching invalidations (`client-caches.ts`) and as Redis
+ * keyspace notifications. `key-notes.ts` calls the notifier for every write, so handlers do not
+ * need to. `eventsByUpdateKind` maps each kind of write to its events.
  *
- * An event is told by the node that coordinated the write, once the write is there to be read.
+ * The node that coordinated a write publishes its events, once the write is visible to reads.
  */
 
 import type { System } from '../../base/runtime/ports.ts';
@@ -17,7 +16,7 @@ import type { Settings } from '../settings/settings.ts';
 import { ClientCaches } from './client-caches.ts';
 import { UntoldChanges } from './untold-changes.ts';
 
-/** `letter` is that of its class in notify-keyspace-events. */
+/** A keyspace event. `letter` identifies its class in notify-keyspace-events. */
 export interface KeyEvent {
   readonly letter: string;
   readonly name: string;
@@ -29,7 +28,7 @@ type Events = readonly KeyEvent[];
 const generic = (name: string): KeyEvent => ({ letter: 'g', name });
 const string = (name: string): KeyEvent => ({ letter: '$', name });
 
-/** Events of collections, by the letter of their type. */
+/** Event constructors for the collection types. */
 export const hashEvent = (name: string): KeyEvent => ({ letter: 'h', name });
 export const setEvent = (name: string): KeyEvent => ({ letter: 's', name });
 export const sortedSetEvent = (name: string): KeyEvent => ({ letter: 'z', name });
@@ -50,7 +49,7 @@ export const keyEvents = {
   keymiss: { letter: 'm', name: 'keymiss' },
 } as const satisfies { readonly [name: string]: KeyEvent };
 
-/** What each kind of update tells when it has changed a key. */
+/** The keyspace events that each kind of update emits when it changes a key. */
 const eventsOf: {
   readonly [K in UpdateKind]: (update: UpdateOf[K], result: UpdateResult) => Events;
 } = {
@@ -73,7 +72,7 @@ export function eventsOfUpdate<K extends UpdateKind>(
   return eventsOf[update.kind as K](update, result);
 }
 
-/** What the `A` in notify-keyspace-events stands for. */
+/** The event classes that `A` expands to in notify-keyspace-events. */
 export const usualEventClasses = 'g$lshzxetd';
 
 interface NotifierDependencies {
@@ -102,12 +101,15 @@ export class Notifier {
     read();
   }
 
-  /** False: nothing that happens to a key needs to be told. */
+  /** True if keyspace notifications or client tracking are in use. */
   get isOn(): boolean {
     return this.#pubsub.topics.has('events') || this.caches.isOn;
   }
 
-  /** The classes that any member wants: a client that listens there hears of all nodes' writes. */
+  /**
+   * Returns the event classes enabled on any member, so that its subscribers see the writes of all
+   * nodes.
+   */
   #classes(): string {
     let classes = '';
     for (const { name } of this.#pubsub.topics.of('events')) classes += name.toString('latin1');
@@ -118,7 +120,10 @@ export class Notifier {
     return this.#classes().includes(letter);
   }
 
-  /** `by`: the client that changed it; undefined: it has expired. See `ClientCaches.changed`. */
+  /**
+   * Publishes events and invalidations for a key. `by` is the client that changed it, or undefined
+   * if it expired. See `ClientTracking.changed`.
+   */
   changed(
     db: number,
     key: Buffer,
@@ -130,12 +135,14 @@ export class Notifier {
     if (this.caches.isOn) this.caches.changed(key, by, isUnread);
   }
 
-  /** Keys may have changed without being told, in this way. */
+  /**
+   * Reports that keys may have changed without an invalidation being sent, for the given reason.
+   */
   mayMiss(change: 'uncertainWrite' | 'expiryLeftToOthers'): void {
     if (this.caches.isOn) this.#untold[change]();
   }
 
-  /** `key` is borrowed for the call. */
+  /** Publishes keyspace notifications. `key` needs to stay valid only during the call. */
   tell(db: number, key: Buffer, events: Events): void {
     const classes = this.#classes();
     for (const { letter, name } of events) {

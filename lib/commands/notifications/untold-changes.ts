@@ -1,12 +1,13 @@
 /**
- * Changes that no node may tell the clients that keep what they have read: a write that was
- * answered `-UNCERTAIN`, and an expiry that each owner has left to another one, because they
- * disagreed on which is the first. Their keys are not remembered: the clients drop everything.
+ * Invalidates client caches after changes that possibly no node announced. There are two cases: a
+ * write that ended with `-UNCERTAIN`, and an expiry that each owner left to another because they
+ * disagreed about the preferred coordinator. The affected keys are not recorded, so clients are
+ * told to drop their entire cache.
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Settings } from '../settings/settings.ts';
 
-/** Clients drop everything no more often than this. */
+/** Minimum interval between two invalidations of all keys. */
 const lookMs = 500;
 
 interface UntoldChangesDependencies {
@@ -19,11 +20,11 @@ export class UntoldChanges {
   readonly #ports: UntoldChangesDependencies;
   readonly #tellAll: () => void;
   #timer: Timer | undefined;
-  /** The instants are by the monotonic clock. */
+  /** All times in this class are on the monotonic clock. */
   #watchUntilMs = 0;
   #wayChanges = 0;
   #isDue = false;
-  /** By then the last uncertain write has reached the owners that are there. */
+  /** The time by which the latest uncertain write will have reached all live owners. */
   #landedAtMs = Number.POSITIVE_INFINITY;
 
   constructor(ports: UntoldChangesDependencies, tellAll: () => void) {
@@ -37,7 +38,10 @@ export class UntoldChanges {
     this.#landedAtMs = this.#watchUntilMs;
   }
 
-  /** Owners that disagree come to agree, so one of them changes its mind afterwards. */
+  /**
+   * Watches for routing changes after an expiry was left to another owner. If the owners disagreed
+   * about who announces it, one of them will change its routing as their views converge.
+   */
   expiryLeftToOthers(): void {
     this.#watch();
   }

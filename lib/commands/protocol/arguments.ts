@@ -1,9 +1,10 @@
 /**
- * Reads arguments as Redis does. Arguments are bytes; they are checked only here, with Redis' own
- * error texts, and a refusal is a RedisError that the dispatcher sends.
+ * Redis-compatible argument parsing. Arguments are raw bytes and are validated only here. An
+ * invalid argument throws a RedisError with Redis' own text, which the dispatcher sends as the
+ * reply.
  *
- * Words (`NX`, `ex`, `Match`) are compared byte by byte without making strings, because SET with
- * options is a hot path.
+ * Keywords (`NX`, `ex`, `Match`) are compared byte by byte without allocating strings, because SET
+ * with options is a hot path.
  */
 import { assert } from '../../base/assert.ts';
 import { copied, copyInto, u48Max, viewOf } from '../../base/bytes.ts';
@@ -11,10 +12,10 @@ import { parseDouble } from '../../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
 import { fitsInt64, parseInt64, parseInteger } from '../../model/strings/integers.ts';
 
-/** An argument that exists, because the arity of the command was checked. */
+/** Returns an argument whose presence is guaranteed by the arity check. */
 export function argument(args: readonly Buffer[], index: number): Buffer {
   const found = args[index];
-  assert(found !== undefined, 'the arity of the command makes sure of its arguments');
+  assert(found !== undefined, 'the arity check must guarantee that the argument exists');
   return found;
 }
 
@@ -28,7 +29,10 @@ export function firstTwoKeys(args: readonly Buffer[]): readonly Buffer[] {
   return args.slice(1, 3);
 }
 
-/** A request to be kept for any time: views of one copy, which keeps at most 8 KB besides. */
+/**
+ * Copies the arguments for long-term retention. The results are views of one buffer, which pins at
+ * most 8 KB of extra memory.
+ */
 export function ownAll(args: readonly Buffer[]): Buffer[] {
   let bytes = 0;
   for (const argument of args) bytes += argument.length;
@@ -43,12 +47,12 @@ export function ownAll(args: readonly Buffer[]): Buffer[] {
   });
 }
 
-/** A request to be kept for as long as an operation takes. */
+/** Copies the arguments so that they stay valid for the duration of an operation. */
 export function copiedAll(args: readonly Buffer[]): readonly Buffer[] {
   return args.map((argument) => copied(argument));
 }
 
-/** A signed 64-bit integer; else a RedisError with `text`. */
+/** Parses a signed 64-bit integer, or throws a RedisError with `text`. */
 export function integer64(argument: Buffer, text: string = notAnInteger): bigint {
   const value = parseInt64(argument);
   if (value === undefined) throw new RedisError(text);
@@ -56,8 +60,8 @@ export function integer64(argument: Buffer, text: string = notAnInteger): bigint
 }
 
 /**
- * A signed 64-bit integer as a number, drawn to the nearest safe one where it is wider: for indexes
- * and counts, where everything beyond 2^53 means the same.
+ * Parses a signed 64-bit integer and clamps it to the safe integer range. Intended for indexes and
+ * counts, where all values beyond 2^53 are equivalent.
  */
 export function clampedInteger(argument: Buffer, text: string = notAnInteger): number {
   const value = parseInteger(argument);
@@ -66,7 +70,7 @@ export function clampedInteger(argument: Buffer, text: string = notAnInteger): n
   return value < 0n ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
 }
 
-/** An integer of `least`..`most`; anything else is a RedisError with `text`. */
+/** Parses an integer from `min` to `max` inclusive, or throws a RedisError with `text`. */
 export function integerWithin(
   argument: Buffer,
   least: number,
@@ -78,7 +82,7 @@ export function integerWithin(
   return value;
 }
 
-/** The cursor of SCAN and its like: an unsigned 64-bit integer; the empty text is 0. */
+/** Parses a SCAN-family cursor, an unsigned 64-bit integer. The empty string means 0. */
 export function scanCursor(argument: Buffer): bigint {
   const digits = argument.toString('latin1');
   const cursor = /^\d{0,20}$/.test(digits) ? BigInt(digits) : 2n ** 64n;
@@ -86,7 +90,10 @@ export function scanCursor(argument: Buffer): bigint {
   return cursor;
 }
 
-/** A double as strtod reads it, neither NaN nor beyond its range; else a RedisError with `text`. */
+/**
+ * Parses a double like strtod. Throws a RedisError with `text` if it is invalid, NaN or out of
+ * range.
+ */
 export function double(argument: Buffer, text = 'ERR value is not a valid float'): number {
   const integer = parseInteger(argument);
   if (typeof integer === 'number') return integer;
@@ -107,7 +114,7 @@ const notZero = /^[+-]?(?:[\d.]*[1-9]|0x[\da-f.]*[1-9a-f])/i;
 
 const beyondInt = 'ERR value is out of range, value must between -2147483648 and 2147483647';
 
-/** A database number below `databases`. */
+/** Parses a database index, which must be less than `databases`. */
 export function databaseIndex(argument: Buffer, databases: number): number {
   const index = clampedInteger(argument);
   if (Math.abs(index + 0.5) > 2 ** 31) throw new RedisError(beyondInt);
@@ -115,7 +122,7 @@ export function databaseIndex(argument: Buffer, databases: number): number {
   return index;
 }
 
-/** True if the argument is this word in any case; `word` is lower case. */
+/** Compares an argument with `word`, ignoring case. `word` must be lowercase. */
 export function isWord(argument: Buffer | undefined, word: string): boolean {
   if (argument === undefined || argument.length !== word.length) return false;
   for (let at = 0; at < word.length; at += 1) {
@@ -126,7 +133,10 @@ export function isWord(argument: Buffer | undefined, word: string): boolean {
   return true;
 }
 
-/** The flags that stand from `at` on, in any order, and the index of the argument behind them. */
+/**
+ * Parses consecutive flags in any order, starting at `at`. Also returns the index of the next
+ * argument.
+ */
 export function leadingFlags<Flag extends string>(
   args: readonly Buffer[],
   at: number,
@@ -140,10 +150,10 @@ export function leadingFlags<Flag extends string>(
   }
 }
 
-/** How an option or command names an instant. */
+/** How a command or option expresses an expiry time. */
 export interface ExpiryForm {
   readonly unitMs: 1 | 1000;
-  /** Counted from now. */
+  /** True for a TTL, false for a Unix timestamp. */
   readonly relative: boolean;
 }
 
@@ -154,16 +164,15 @@ export const expiryForms = {
   pxat: { unitMs: 1, relative: false },
 } as const satisfies { readonly [word: string]: ExpiryForm };
 
-/** What EXPIRE says without NX, XX, GT and LT. */
-/** An expiry option as it was found, not yet read: Redis checks the grammar first. */
+/** An expiry option whose value is not parsed yet, because Redis reports syntax errors first. */
 export interface ExpiryOption {
   readonly form: ExpiryForm;
   readonly text: Buffer;
 }
 
 /**
- * The instant of an expiry that must be above zero (SET, GETEX, SETEX, ...): ms since 1970.
- * `command` is the full name, for the error. Beyond the year 10889 it is drawn to 2^48 - 1 ms.
+ * Converts an expiry that must be positive (SET, GETEX, SETEX, ...) to Unix milliseconds. Times
+ * after the year 10889 are clamped to 2^48 - 1. `command` is the full name for the error message.
  */
 export function expiryInstant(option: ExpiryOption, nowMs: number, command: string): number {
   if (clampedInteger(option.text) <= 0) throw invalidExpiry(command);
@@ -171,8 +180,8 @@ export function expiryInstant(option: ExpiryOption, nowMs: number, command: stri
 }
 
 /**
- * As `expiryInstant`, for EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT: an instant in the past is
- * allowed; it is at least 1.
+ * Like `parseExpiry`, but accepts zero and negative values, as EXPIRE, PEXPIRE, EXPIREAT and
+ * PEXPIREAT do. The result is at least 1.
  */
 export function expiryInstantOrPast(option: ExpiryOption, nowMs: number, command: string): number {
   const { text, form } = option;
@@ -189,13 +198,13 @@ function invalidExpiry(command: string): RedisError {
 }
 
 /**
- * Walks the options behind the fixed arguments, in any order:
+ * Parses the options that follow the fixed arguments, in any order:
  *
- *   const options = new Options(args, 3);
+ *   const options = new OptionParser(args, 3);
  *   while (!options.done) {
  *     if (options.take('nx')) ...
  *     else if (options.take('count')) count = options.value();
- *     else options.refuse();
+ *     else options.reject();
  *   }
  */
 export class Options {
@@ -212,8 +221,8 @@ export class Options {
   }
 
   /**
-   * Steps over the next argument if it is this word (lower case). `values`: only if so many
-   * arguments follow, for a command to which the last word is something else.
+   * Consumes the next argument if it matches the lowercase `word` and at least `values` arguments
+   * follow. `values` is for commands in which a trailing keyword has another meaning.
    */
   take(word: string, values = 0): boolean {
     if (!isWord(this.#args[this.#at], word)) return false;
@@ -222,7 +231,7 @@ export class Options {
     return true;
   }
 
-  /** The next argument, whatever it says; none left is a syntax error. */
+  /** Consumes and returns the next argument. Throws a syntax error if there is none. */
   value(): Buffer {
     const argument = this.#args[this.#at];
     if (argument === undefined) throw new RedisError(syntaxError);
@@ -230,14 +239,14 @@ export class Options {
     return argument;
   }
 
-  /** All that is left. */
+  /** Consumes and returns all remaining arguments. */
   rest(): readonly Buffer[] {
     const from = this.#at;
     this.#at = this.#args.length;
     return this.#args.slice(from);
   }
 
-  /** Steps over `EX n`, `PX n`, `EXAT n` or `PXAT n`, if one of them is next. */
+  /** Consumes `EX n`, `PX n`, `EXAT n` or `PXAT n`, if one of them is next. */
   expiry(): ExpiryOption | undefined {
     if (this.take('ex')) return { form: expiryForms.ex, text: this.value() };
     if (this.take('px')) return { form: expiryForms.px, text: this.value() };

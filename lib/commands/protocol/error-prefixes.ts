@@ -1,21 +1,25 @@
 /**
- * The first words of errors that say how the node or the ring is, and what client libraries do on
- * reading them. docs/commands.md is printed from this table.
+ * Error prefixes that report the state of the node or ring, and how client libraries react to them.
+ * The manual's table of errors is generated from this list.
  *
- * A library that repeats by itself must not do harm. go-redis sends a whole pipeline again if its
- * first answer begins with CLUSTERDOWN, TRYAGAIN, LOADING, READONLY, MASTERDOWN or NOREPLICAS, and
- * redis-py does for LOADING: harmless where the node refuses everything, but here one key may lack
- * its quorum while the INCR behind it counts, and would count again. Nor may a library hide it:
- * phpredis answers `false`, as for a missing key, to what begins with ERR, NOSCRIPT, NOQUORUM,
- * NOGOODSLAVE, WRONGTYPE, BUSYGROUP or NOGROUP. So a refusal that concerns one request begins with
- * a word that no library knows.
+ * Automatic retries must be safe. go-redis resends a whole pipeline if its first reply starts with
+ * CLUSTERDOWN, TRYAGAIN, LOADING, READONLY, MASTERDOWN or NOREPLICAS, and redis-py does so for
+ * LOADING. That is harmless if the node rejects everything. Here, however, one key may lack a
+ * quorum while the following INCR succeeds, and a retry would apply the INCR twice.
+ *
+ * Errors must not be hidden either. phpredis returns `false`, as for a missing key, for ERR,
+ * NOSCRIPT, NOQUORUM, NOGOODSLAVE, WRONGTYPE, BUSYGROUP and NOGROUP. An error that affects a single
+ * request therefore uses a prefix that no library recognizes.
  */
 export interface ErrorPrefix {
   readonly code: string;
-  /** What follows it, as an example. */
+  /** An example of the text after the prefix. */
   readonly text: string;
   readonly meaning: string;
-  /** Which libraries act on it, and how; the others hand it to the application. */
+  /**
+   * Which client libraries handle the prefix, and how. The others pass the error to the
+   * application.
+   */
   readonly libraries?: string;
 }
 
@@ -24,54 +28,55 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
     code: 'UNAVAILABLE',
     text: 'need 2 replicas, 1 reachable',
     meaning:
-      'Refused: it has certainly not happened. Reads answer this when fewer than R nodes know ' +
-      'the key; a node that knows nothing of a key is never taken for "missing". On one node: ' +
-      'the checksum of the record does not hold.',
+      'The request was rejected and had no effect. A read fails this way when fewer than R ' +
+      'nodes can answer for the key; a node without information about a key never counts ' +
+      'as reporting it missing. On a single node, the record failed its checksum.',
   },
   {
     code: 'UNCERTAIN',
     text: 'acknowledged by 1 of 2 replicas',
     meaning:
-      'The write was sent, and fewer than W nodes confirmed it in time. It may show up later, or ' +
-      'never. On one node: the disk failed during the write.',
+      'The write was sent, but fewer than W nodes acknowledged it in time. It may or may ' +
+      'not take effect. On a single node, the disk failed during the write.',
   },
   {
     code: 'CROSSSLOT',
     text: 'no node owns all keys of this script ...',
     meaning:
-      'Refused in a ring with more members than copies of a key: these keys have to change ' +
-      'together, and [no node has all of them](transactions.md#what-holds). Give them one ' +
-      '`{hash tag}` in their names.',
+      'The keys must be updated atomically, but the ring has more than N members and [no ' +
+      'node owns all of them](transactions.md#what-holds). Use the same `{hash tag}` in ' +
+      'their names.',
   },
   {
     code: 'MISCONF',
     text: '...',
     meaning:
-      'Writes are refused because the disk failed or is full; reads go on. The node reopens and ' +
-      'checks its storage by itself, and only then accepts writes again.',
+      'Writes are rejected because the disk has failed or is full; reads are still served. ' +
+      'The node accepts writes again after it has automatically reopened and checked its ' +
+      'storage.',
   },
   {
     code: 'CLUSTERDOWN',
     text: '...',
-    meaning: 'This node refuses every request, or every write, and says why.',
+    meaning: 'This node rejects all requests or all writes. The message gives the reason.',
     libraries:
-      'go-redis repeats the pipeline; ioredis Cluster and redis-py RedisCluster read the slot ' +
-      'map anew and repeat the command.',
+      'go-redis retries the pipeline; ioredis Cluster and redis-py RedisCluster reload the ' +
+      'slot map and retry the command.',
   },
   {
     code: 'LOADING',
     text: '...',
-    meaning: 'This node is about to serve as a member of the ring that it joins.',
-    libraries: 'go-redis and redis-py repeat the pipeline; ioredis waits before it sends.',
+    meaning: 'This node is joining a ring and will serve requests shortly.',
+    libraries: 'go-redis and redis-py retry the pipeline; ioredis waits before sending.',
   },
   {
     code: 'BADCONTEXT',
     text: '...',
-    meaning: 'The context is damaged or of another key; nothing has changed.',
+    meaning: 'The context is malformed or belongs to another key. Nothing was written.',
   },
   {
     code: 'TOOMANYSIBLINGS',
     text: '...',
-    meaning: 'The key has `sibling-limit` concurrent values; nothing has changed.',
+    meaning: 'The key already has `sibling-limit` concurrent values. Nothing was written.',
   },
 ];

@@ -1,7 +1,7 @@
 /**
- * Converts failures of commands into replies. Handlers throw (or their Later fails with) a
- * RedisError, whose text is the reply; the storage throws StoreErrors, which get a clear text here.
- * Any other error is a bug of this program and stops the node.
+ * Converts command failures to error replies. A handler throws or rejects with a RedisError, whose
+ * text becomes the reply. The storage layer throws StoreErrors, which are translated here. Any
+ * other error is a bug and stops the node.
  */
 
 import { withoutPrefix } from '../../base/error-codes.ts';
@@ -13,7 +13,7 @@ export const notInMulti = 'ERR Command not allowed inside a transaction';
 export const abortedByErrors = 'EXECABORT Transaction discarded because of previous errors.';
 export const clusterDisabled = 'ERR This instance has cluster support disabled';
 
-/** The error of commands that need a second database. */
+/** Returns the cluster-mode error for a command that needs more than one database. */
 export function notInCluster(command: string): string {
   return `ERR ${command} is not allowed in cluster mode`;
 }
@@ -25,25 +25,32 @@ export function notWhileSubscribed(command: string): string {
   );
 }
 
-/** Redis cuts what it quotes of an unknown command. */
+/** Redis truncates the text that it quotes from an unknown command to this length. */
 const quotedBytesMax = 128;
 
 export function wrongArgumentCount(command: string): string {
   return `ERR wrong number of arguments for '${command}' command`;
 }
 
-const noReplicas = 'there are no replicas: in a ring each key has N copies';
+const noReplicas =
+  'master-replica replication is not supported; the ring stores N copies of each key';
 
-/** Why a command of Redis is not here. Clients know by "unknown command" to do without it. */
+/**
+ * Explanations for unsupported Redis commands. The error still says "unknown command", because
+ * clients rely on that text to fall back.
+ */
 const leftOut: ReadonlyMap<string, string> = new Map([
-  ['swapdb', 'databases cannot be swapped: each stored key has the number of its own'],
+  ['swapdb', 'databases cannot be swapped: the database number is part of each stored key'],
   ['migrate', 'use DUMP and RESTORE'],
   ['failover', noReplicas],
   ['psync', noReplicas],
   ['sync', noReplicas],
 ]);
 
-/** Each argument in quotes with a space behind it, so the text ends in a space, as in Redis. */
+/**
+ * Formats the "unknown command" error. As in Redis, every quoted argument is followed by a space,
+ * even the last.
+ */
 export function unknownCommand(args: readonly Buffer[]): string {
   let quoted = '';
   let quotedBytes = 0;
@@ -63,7 +70,7 @@ export function unknownSubcommand(parent: string, subcommand: Buffer | undefined
   return `ERR unknown subcommand '${cut(subcommand)}'. Try ${parent.toUpperCase()} HELP.`;
 }
 
-/** A subcommand whose options make no sense. */
+/** Formats the error for a subcommand with invalid arguments. */
 export function wrongSubcommand(parent: string, subcommand: Buffer | undefined): string {
   const name = cut(subcommand);
   return (
@@ -76,7 +83,8 @@ function cut(text: Buffer | undefined): string {
   return text?.subarray(0, quotedBytesMax).toString() ?? '';
 }
 
-export const corruptHere = 'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt here';
+export const corruptHere =
+  'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt on this node';
 
 const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => string } = {
   locked: dataDirectory,
@@ -86,14 +94,14 @@ const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => 
   fenced: dataDirectory,
   unknown: () => 'UNCERTAIN acknowledged by 0 of 1, the disk failed during the write',
   full: dataDirectory,
-  io: (reason) => `ERR the storage failed to read: ${reason}`,
+  io: (reason) => `ERR failed to read from storage: ${reason}`,
   closed: () => 'ERR server is shutting down',
 };
 
 function dataDirectory(reason: string): string {
   return (
-    `MISCONF Errors writing to the data directory: ${reason}. ` +
-    'Writes are refused until it has been reopened and checked; reads go on'
+    `MISCONF Errors writing to the data directory: ${reason}. Writes are refused until ` +
+    'it has been reopened and checked; reads are still served'
   );
 }
 

@@ -1,7 +1,6 @@
 /**
- * PUBLISH, the SUBSCRIBE family, and PUBSUB, which counts subscribers. On a node that shows itself
- * as a Redis Cluster PUBSUB speaks of this node alone, because cluster clients ask all nodes and
- * add up; else of the whole ring.
+ * PUBLISH, the SUBSCRIBE family and PUBSUB. PUBSUB normally reports on the whole ring. In cluster
+ * mode it reports on this node only, because cluster clients query every node and sum the results.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -15,7 +14,9 @@ import { wrongSubcommand } from '../protocol/errors.ts';
 import { isCluster } from '../settings/settings.ts';
 import { subscribeTo, unsubscribeFrom } from './subscribing.ts';
 
-/** In a unit of work the message leaves when its writes are there to be read. */
+/**
+ * Inside a transaction, the message is published only once the transaction's writes are visible.
+ */
 function publishTo(kind: Exclude<ClientKind, 'pattern'>): Handler {
   return ({ ports, unit }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
@@ -106,7 +107,7 @@ const subcommands: readonly Command[] = [
     arity: 2,
     flags: looking,
     since: '2.8.0',
-    summary: 'Get the count of unique patterns pattern subscriptions',
+    summary: 'Get the number of unique pattern subscriptions',
     syntax: '',
     handler: ({ ports }) => ports.connections.pubsub.names('pattern', isCluster(ports)).length,
   },

@@ -1,4 +1,7 @@
-/** What one client is subscribed to, and its end. In RESP2 such a client may say little else. */
+/**
+ * Creates and cleans up a client's subscription state. A subscribed RESP2 client may run only a few
+ * commands.
+ */
 import { Deferred, type Later } from '../../base/later.ts';
 import {
   type ClientKind,
@@ -9,7 +12,10 @@ import type { Subscriber } from '../../cluster/pubsub/topics.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Call } from '../core/command.ts';
 
-/** Ends with the connection. */
+/**
+ * Returns the session's subscriptions, creating the set on first use. They are removed on
+ * disconnect.
+ */
 export function subscriptionsOf(
   { session, ports }: Call,
   subscriber: Subscriber,
@@ -24,7 +30,9 @@ export function subscriptionsOf(
   return held;
 }
 
-/** Runs a transaction that may subscribe. Messages that come meanwhile go behind its reply. */
+/**
+ * Runs a transaction that may subscribe, and holds back incoming messages until after its reply.
+ */
 export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply> {
   const client = call.ports.connections.clients.byId(call.session.id);
   if (client === undefined) return run();
@@ -43,7 +51,7 @@ export function unsubscribe({ session, ports }: Call, kind: ClientKind, name: Bu
   ports.connections.pubsub.unsubscribe(kind, [name], client);
 }
 
-/** Without a word to the client (RESET). */
+/** Removes all subscriptions without sending confirmations, as RESET requires. */
 export function unsubscribeFromAll(call: Call): void {
   for (const kind of clientKinds) {
     for (const name of call.session.subscriptions?.names(kind) ?? []) unsubscribe(call, kind, name);

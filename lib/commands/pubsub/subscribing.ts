@@ -1,7 +1,7 @@
 /**
- * SUBSCRIBE and its kin: what a client listens to. Each name is answered on its own, with the
- * number of subscriptions that the client then has; channels and patterns are counted together,
- * shard channels apart.
+ * Handlers of the SUBSCRIBE and UNSUBSCRIBE families. Each name gets its own confirmation, which
+ * includes the client's subscription count. Channels and patterns are counted together, and shard
+ * channels separately.
  */
 import { mapKey, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';

@@ -1,12 +1,12 @@
 /**
- * The function libraries of the ring, compiled. They are stored as records of a database that no
- * client can select, so they are replicated and repaired like data, and FLUSHALL leaves them. What
- * is compiled here lasts until a member says that the libraries have changed, or for some seconds.
+ * Cache of compiled function libraries. Libraries are stored as records in a database that clients
+ * cannot select, so they are replicated and repaired like other data but survive FLUSHALL. The
+ * cache is valid for a few seconds, or until a member announces a change.
  *
- * Records lie in the order of their slots, so to search a database for names takes as long as to
- * read all keys of all databases. The names that are known are asked for instead, and the search is
- * left for when these are not as many as the ring counts. While a node is down that count is an
- * estimate, so a call does not look at it if its function is among the known ones.
+ * Records are ordered by slot, so scanning one database costs as much as scanning all of them. The
+ * cache therefore reads the libraries whose names it knows, and scans only if their number differs
+ * from the ring's key count. That count is an estimate while a node is down, so FCALL skips the
+ * comparison if its function is in a known library.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
@@ -16,11 +16,13 @@ import { loadLibrary } from '../../redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../redis/lua/host.ts';
 import { type Coordinator, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 
-/** Databases of clients are numbered below it, unless there are 256. */
+/**
+ * The database that stores function libraries. Clients cannot select it unless `databases` is 256.
+ */
 export const functionsDb = 255;
 
 const freshMs = 10_000;
-/** The code that registers functions may run so long. */
+/** Time limit for a library's top-level code, which registers its functions. */
 const loadingMs = 500;
 const loadTimeout = 'ERR Error registering functions: ERR FUNCTION LOAD timeout';
 
@@ -29,7 +31,7 @@ export interface KnownLibrary {
   readonly library: FunctionLibrary;
 }
 
-/** Where a node keeps the names that it knows, for its next start. */
+/** Persists the known library names across restarts. */
 export interface KeptNames {
   readonly atStart: readonly string[];
   keep(names: Iterable<string>): void;
@@ -37,26 +39,28 @@ export interface KeptNames {
 
 export type Libraries = ReadonlyMap<string, KnownLibrary>;
 
-/** Which libraries are read: those whose names are known, or all. */
+/** Whether to load only the libraries whose names are known, or all of them. */
 type Extent = 'known' | 'all';
 
 interface Reading {
-  /** How many changes this node had heard of when it began. */
+  /** The cache version when the load started. */
   readonly changes: number;
   readonly libraries: Promise<Libraries>;
 }
 
 export class FunctionCache {
-  /** Libraries that a node alone has passed over when it last read them. */
+  /**
+   * Libraries that a single-node ring skipped in the last load because their records are corrupt.
+   */
   readonly corrupt: Set<string> = new Set();
-  /** What was read last. */
+  /** The result of the last load. */
   #libraries: Libraries = new Map();
-  /** Libraries that were there or have been spoken of. */
+  /** Names of libraries that were loaded earlier or announced in a change notification. */
   readonly #names: Set<string>;
   readonly #kept: KeptNames;
   #changes = 0;
   readonly #readings = new Map<Extent, Reading>();
-  /** Of what was read last; undefined: there has been a change since. */
+  /** Scope of the last load. Undefined if the cache has been invalidated since. */
   #extent: Extent | undefined;
   #readAtMs = 0;
   #lastChange: Promise<void> = Promise.resolve();
@@ -66,26 +70,29 @@ export class FunctionCache {
     this.#names = new Set(kept.atStart);
   }
 
-  /** What is compiled, if it still counts. `wanted`: the one function that is needed. */
+  /**
+   * Returns the cached libraries if they are still valid. With `functionName`, a partial load that
+   * contains this function is sufficient.
+   */
   current(clock: Clock, wanted?: string): Libraries | undefined {
     const isFresh = this.#extent !== undefined && clock.monotonicMs() - this.#readAtMs < freshMs;
     const isEnough = this.#extent === 'all' || libraryWith(this.#libraries, wanted) !== undefined;
     return isFresh && isEnough ? this.#libraries : undefined;
   }
 
-  /** Runs what looks at the libraries and then stores some, behind this node's earlier changes. */
+  /** Runs a read-modify-write of the libraries after this node's earlier ones have finished. */
   inTurn<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#lastChange.then(change);
     this.#lastChange = done.then(nothing, nothing);
     return done;
   }
 
-  /** Of libraries that are there, and of some that were. */
+  /** Returns the known library names, which may include deleted libraries. */
   names(): Iterable<string> {
     return this.#names;
   }
 
-  /** These libraries have been stored or deleted, and perhaps others. */
+  /** Invalidates the cache after libraries were stored or deleted. `names` may be incomplete. */
   changed(names: Iterable<string>): void {
     this.#learn(names);
     this.#changes += 1;
@@ -97,7 +104,7 @@ export class FunctionCache {
     this.#kept.keep(this.#names);
   }
 
-  /** As they are stored now; `wanted` as above. */
+  /** Loads the libraries from the ring. See `getCached` for `functionName`. */
   read(coordinator: Coordinator, clock: Clock, wanted?: string): Promise<Libraries> {
     if (wanted === undefined) return this.#shared('all', coordinator, clock);
     return this.#shared('known', coordinator, clock).then((known) =>
@@ -105,7 +112,7 @@ export class FunctionCache {
     );
   }
 
-  /** Callers share one reading while nothing changes. */
+  /** Concurrent callers share one load, unless the cache is invalidated in between. */
   #shared(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
     const changes = this.#changes;
     const begun = this.#readings.get(extent);
@@ -134,7 +141,7 @@ export class FunctionCache {
     return found;
   }
 
-  /** Those of these names that are there. */
+  /** Reads and compiles the named libraries, skipping any that do not exist. */
   async #named(names: readonly string[], coordinator: Coordinator): Promise<Libraries> {
     const found = new Map<string, KnownLibrary>();
     for (const name of names) {
@@ -143,7 +150,8 @@ export class FunctionCache {
       const source = shown.bytes;
       const same = this.#libraries.get(name);
       const isSame = same?.source.equals(source) === true;
-      // It has been loaded in time once, and does the same again, however busy this node is.
+      // No time limit applies: the library met it in FUNCTION LOAD, and must also load on a busy
+      // node.
       found.set(name, isSame ? same : { source, library: loadLibrary(source, nothing) });
     }
     return found;
@@ -163,8 +171,8 @@ export class FunctionCache {
 }
 
 /**
- * `name`: of a function, in lower case. Two libraries have it if they were loaded at the same time:
- * then it is that of the first by name, at every node.
+ * Finds the library that defines the function `name` (lowercase). Concurrent loads can leave two
+ * libraries with the same function; every node then picks the library whose name sorts first.
  */
 export function libraryWith(
   libraries: Libraries | undefined,

@@ -1,8 +1,8 @@
 /**
- * The scripts that this node knows, by the SHA1 of their source. Those of SCRIPT LOAD stay until
- * SCRIPT FLUSH; of those that came with EVAL alone the ones used last: programs that write their
- * arguments into the source make a new script with every call. What its clients have had run at
- * another member it knows too: they go on by the SHA1, and that member may be gone by then.
+ * This node's script cache, keyed by SHA1. Scripts from SCRIPT LOAD are kept until SCRIPT FLUSH.
+ * Scripts from EVAL are evicted in LRU order, because applications that embed arguments in the
+ * source create a new script with every call. Scripts forwarded to another member are cached too:
+ * the client will follow up with EVALSHA, and that member may be down by then.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -20,9 +20,9 @@ export interface KnownScript {
 
 export class ScriptCache implements ScriptSources {
   readonly #loaded = new Map<string, KnownScript>();
-  /** In the order of their last use. */
+  /** Scripts from EVAL, in LRU order. */
   readonly #evaluated = new Map<string, KnownScript>();
-  /** Scripts that ran elsewhere: not compiled, in the order in which clients sent them last. */
+  /** Uncompiled sources of scripts forwarded to other nodes, least recently sent first. */
   readonly #sent = new Map<string, Buffer>();
 
   get count(): number {
@@ -37,7 +37,7 @@ export class ScriptCache implements ScriptSources {
     return sum;
   }
 
-  /** `sha1`: in lower case. */
+  /** `sha1` must be lowercase. */
   find(sha1: string): KnownScript | undefined {
     const loaded = this.#loaded.get(sha1);
     if (loaded !== undefined) return loaded;
@@ -50,7 +50,7 @@ export class ScriptCache implements ScriptSources {
     return this.#sent.get(sha1) ?? this.find(sha1)?.source;
   }
 
-  /** A client has sent it, to be run at another member. */
+  /** Caches the source of a script that is being forwarded to another member. */
   keepSource(source: Buffer): void {
     const name = sha1(source);
     if (this.#loaded.has(name) || this.#evaluated.has(name)) return;
@@ -61,7 +61,7 @@ export class ScriptCache implements ScriptSources {
     for (const { source } of this.#loaded.values()) yield source;
   }
 
-  /** From another member, which has compiled it. */
+  /** Adds a script received from a peer, which has already compiled it successfully. */
   learn(source: Buffer): void {
     try {
       this.take(source, 'loaded');
@@ -70,7 +70,9 @@ export class ScriptCache implements ScriptSources {
     }
   }
 
-  /** Compiles only what is new. Throws a `RedisError` that says what is wrong with the source. */
+  /**
+   * Caches a script, compiling it only if it is new. Throws a `RedisError` if compilation fails.
+   */
   take(source: Buffer, how: 'loaded' | 'evaluated'): Script {
     const name = sha1(source);
     const known = this.find(name) ?? { script: compileScript(source), source: own(source) };

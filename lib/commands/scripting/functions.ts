@@ -156,7 +156,7 @@ const functionSubcommands: readonly Command[] = [
     ...writing,
     name: 'flush',
     arity: -2,
-    summary: 'Deleting all functions',
+    summary: 'Delete all functions',
     syntax: '[ASYNC | SYNC]',
     handler: flush,
   },

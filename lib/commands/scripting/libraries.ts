@@ -1,4 +1,4 @@
-/** The function libraries of the ring, as the subcommands of FUNCTION read and change them. */
+/** Reads and writes the ring's function libraries for the FUNCTION subcommands. */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
@@ -11,12 +11,15 @@ import {
 } from '../script-cache/function-cache.ts';
 import { isCluster } from '../settings/settings.ts';
 
-/** Reading and changing them takes several turns, so they are no part of a unit of work. */
+/** Library access spans several event-loop ticks, so it bypasses the current transaction. */
 function storeOf({ unit, coordinator, ports }: Call): Coordinator {
   return unit === undefined ? coordinator : ports.keyspace.coordinator;
 }
 
-/** Compiled, and read again where that is due. `wanted`: the one function that is needed. */
+/**
+ * Returns the compiled libraries, reloading them if the cache is stale. Pass `functionName` if only
+ * one function is needed.
+ */
 export function librariesOf(call: Call, wanted?: string): Later<Libraries> {
   const { functions, ports } = call;
   if (!hasFunctionStorage(call)) return new Map();
@@ -24,7 +27,7 @@ export function librariesOf(call: Call, wanted?: string): Later<Libraries> {
   return functions.current(clock, wanted) ?? functions.read(storeOf(call), clock, wanted);
 }
 
-/** As they are stored now. */
+/** Reads the libraries from the ring, even if the cache is fresh. */
 export function storedLibraries(call: Call): Promise<Libraries> {
   if (!hasFunctionStorage(call)) return Promise.resolve(new Map());
   return call.functions.read(storeOf(call), call.ports.system.clock);
@@ -35,28 +38,30 @@ function hasFunctionStorage({ ports }: Pick<Call, 'ports'>): boolean {
   return ports.settings.number('databases') <= functionsDb;
 }
 
-/** `source` is owned. */
+/** Compiles a library. `source` is retained, so it must not be a borrowed buffer. */
 export function libraryFrom({ ports }: Call, source: Buffer): KnownLibrary {
   if (!hasFunctionStorage({ ports })) {
-    throw new RedisError(`ERR functions need room: set databases to ${functionsDb} or less`);
+    throw new RedisError(
+      `ERR functions need a reserved database; set databases to ${functionsDb} or less`,
+    );
   }
   return compiled(source, ports.system.clock);
 }
 
 /**
- * Cluster clients tell every master of a library, and the first one that hears of it does for the
- * whole ring what they ask.
+ * True if another node may have applied this FUNCTION command already. Cluster clients send it to
+ * every master, and the first one to receive it applies it to the whole ring.
  */
 export function mayBeDone({ ports }: Call): boolean {
   return isCluster(ports) && ports.cluster.severalMembers;
 }
 
-/** So to the others the same code is no second library. */
+/** True if a cluster client is loading the same source again, which is not a name conflict. */
 export function isTold(call: Call, stored: KnownLibrary, source: Buffer): boolean {
   return mayBeDone(call) && stored.source.equals(source);
 }
 
-/** No two functions have one name. */
+/** Throws if the library defines a function that another library already defines. */
 export function refuseTakenNames({ library }: KnownLibrary, others: Iterable<KnownLibrary>): void {
   const taken = [...others];
   for (const [key, { name }] of library.functions) {
@@ -77,7 +82,7 @@ export async function store(call: Call, libraries: readonly KnownLibrary[]): Pro
   );
 }
 
-/** Whether all of them were there. */
+/** Deletes the libraries. Returns true if all of them existed. */
 export async function remove(call: Call, names: readonly string[]): Promise<boolean> {
   if (!hasFunctionStorage(call)) return false;
   let wereThere = true;
@@ -93,7 +98,7 @@ function keyOf(name: string): Buffer {
   return Buffer.from(name, 'latin1');
 }
 
-/** Every member that is up reads the libraries again before it runs a function. */
+/** Makes every live member reload the libraries before it next runs a function. */
 function changed({ functions, ports }: Call, names: readonly string[]): Later<void> {
   functions.changed(names);
   return after(ports.cluster.otherScripts.functionsChanged(names), () => undefined);

@@ -1,4 +1,4 @@
-/** FUNCTION DUMP and RESTORE: all libraries in the form of Redis. */
+/** FUNCTION DUMP and FUNCTION RESTORE, using the Redis payload format. */
 import { CodecError } from '../../base/byte-reader.ts';
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -24,7 +24,7 @@ export const dumpLibraries: Handler = (call) =>
     dumpedLibraries(Array.from(libraries.values(), ({ source }) => source)),
   );
 
-/** What becomes of the libraries that are there. */
+/** How FUNCTION RESTORE treats existing libraries. */
 const policies = ['append', 'replace', 'flush'] as const;
 
 export function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<Reply> {

@@ -1,8 +1,8 @@
 /**
- * A script as a unit of work: its commands see each other's changes, others see all of them at
- * once, and what it lacks is loaded before it runs from the start. It keeps what it has written
- * when it ends with an error, as in Redis; one that runs out of time, memory or stack leaves
- * nothing.
+ * Runs a script as a transaction. Its commands see each other's writes, and other clients see them
+ * atomically. If it needs data that is not in memory, the data is loaded and the script restarts.
+ * As in Redis, a script that raises an error keeps its earlier writes. A script that exceeds its
+ * time, memory or stack limit is rolled back.
  */
 import { isBytes, mapKey } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
@@ -31,7 +31,7 @@ import { Session } from '../session/session.ts';
 import { isCluster } from '../settings/settings.ts';
 import { runInside, unitOf, within } from '../transactions/together.ts';
 
-/** What is run: a script of EVAL, or a function of a library. */
+/** An EVAL script or a library function. */
 interface Runnable {
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   run(run: ScriptRun): ScriptReply;
@@ -40,13 +40,13 @@ interface Runnable {
 interface ScriptArguments {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
-  /** EVAL_RO and its like, or the script's own flag. */
+  /** True for the read-only command variants, such as EVAL_RO. */
   readonly isReadOnly: boolean;
 }
 
 /**
- * Reads `EVAL script numkeys [key ...] [arg ...]` and its like. `notANumber`: the error for a
- * `numkeys` that is none.
+ * Parses `EVAL script numkeys [key ...] [arg ...]` and its variants. `notANumber` is the error text
+ * for a non-numeric `numkeys`.
  */
 export function scriptArguments(
   args: readonly Buffer[],
@@ -62,14 +62,14 @@ export function scriptArguments(
 }
 
 /**
- * SCRIPT KILL and FUNCTION KILL. A script runs in one turn, so none can be under way when another
- * command is read.
+ * SCRIPT KILL and FUNCTION KILL. A script runs within one event-loop tick, so no script can be
+ * running when another command is processed.
  */
 export const kill: Handler = () => {
   throw new RedisError('NOTBUSY No scripts in execution right now.');
 };
 
-/** `call` is inside a unit of work. */
+/** Must be called inside a transaction. */
 export function runScript(call: Call, runnable: Runnable, given: ScriptArguments): Reply {
   if (runnable.flags?.has('no-cluster') === true && isCluster(call.ports)) {
     throw new RedisError("ERR Can not run script on cluster, 'no-cluster' flag is set.");
@@ -79,17 +79,18 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
   }
   const run = (): Reply => {
     const { contexts } = call.session;
-    // What a script has seen counts for its connection, unless it is ended.
+    // The connection inherits the causal contexts that the script saw, unless the script is
+    // aborted.
     const seen = contexts?.fork();
     const reply = replyOf(runnable.run(new Run(call, runnable, given, seen)));
     if (seen !== undefined) contexts?.adopt(seen);
     return reply;
   };
-  // If it is ended, the other commands of the unit are still answered.
+  // Aborting the script does not fail the other commands of the transaction.
   return unitOf(call).attempt(run);
 }
 
-/** What a script asks of this node. */
+/** The server side of one script execution: runs its commands and enforces its limits. */
 class Run implements ScriptRun {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
@@ -97,7 +98,7 @@ class Run implements ScriptRun {
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
   #lookAtMs: number;
-  /** How far it has come before it was void. */
+  /** How long the script ran before the run became speculative. */
   #soundMs = 0;
   #checkpointsLeft = 0;
   #memory: MemoryWatch | undefined;
@@ -121,7 +122,9 @@ class Run implements ScriptRun {
     this.#call = within(call, unit, scriptSession(session, seen, this.#startedAtMs));
   }
 
-  /** A unit that has to run again does the same again. */
+  /**
+   * The random seed is reused when the transaction restarts, so the script behaves the same way.
+   */
   get seed(): number {
     const call = this.#call;
     return drawn(call, 'seed', () => call.ports.system.random.below(seedsMax));
@@ -161,8 +164,9 @@ class Run implements ScriptRun {
   }
 
   /**
-   * A command is one step of a script, however long it takes. Between commands the node can show
-   * that it is there, so they have the whole time in a ring too.
+   * Checks the limits after slow commands, which count as one script step however long they take.
+   * The node can send heartbeats between commands, so the full busy-reply-threshold applies even in
+   * a ring.
    */
   #afterLongCommands(): void {
     const { ports, session } = this.#call;
@@ -171,7 +175,7 @@ class Run implements ScriptRun {
     this.#lookAtMs = session.turnAtMs + lookEveryMs;
     const tookMs = session.turnAtMs - this.#startedAtMs;
     if (!unit.isVoid) this.#soundMs = tookMs;
-    // A void run only learns which keys it needs, and must not take the whole time as well.
+    // A speculative run only discovers which keys to load, so it gets a smaller time budget.
     else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
     if (this.#watch().isTooMuchNow()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(thresholdMs(ports));
@@ -190,7 +194,7 @@ class Run implements ScriptRun {
     return new ErrorReply(refusalInScript(denial, args));
   }
 
-  /** A node that takes no writes takes none from scripts. */
+  /** Returns an error for a script's write if the node is currently rejecting writes. */
   #refusalOfNode({ writes }: CommandEntry): ErrorReply | undefined {
     const refusal = writes ? this.#call.ports.health.refusal() : undefined;
     return refusal && new ErrorReply(refusal.text);
@@ -220,8 +224,8 @@ class Run implements ScriptRun {
 
   checkpoint(): void {
     const { unit, ports } = this.#call;
-    // A void run may never end on its guesses. It goes on for as long as it has run before, so
-    // that a script with many keys learns of twice as many each time.
+    // A speculative run works with guessed values and might never terminate. Allow it as many
+    // checkpoints as it passed before, so that each attempt discovers twice as many keys.
     this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notHere;
     unit?.goesOn();
@@ -237,7 +241,7 @@ class Run implements ScriptRun {
   #endAfter(limitMs: number, sinceMs: number = this.#startedAtMs): void {
     if (this.#call.ports.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
-      `ERR the script ran for more than ${limitMs} ms: it was ended, and ${wireText.rolledBack}`,
+      `ERR the script ran for more than ${limitMs} ms; it was aborted and ${wireText.rolledBack}`,
       'aborted',
     );
   }
@@ -258,14 +262,19 @@ class Run implements ScriptRun {
 
 const seedsMax = 2 ** 31;
 
-const tooMuchMemory = `ERR the script took more than 1 GB of memory: it was ended, and ${wireText.rolledBack}`;
+const tooMuchMemory = `ERR the script used more than 1 GB of memory; it was aborted and ${wireText.rolledBack}`;
 
-/** What a run may log. The lines wait for its end, and are written while nothing else runs. */
+/**
+ * Maximum log output of one run. The lines are buffered until it ends, and writing them blocks the
+ * node.
+ */
 const logBytesMax = 4 * 1024 * 1024;
 const bytesPerLogLine = 100;
-const logIsFull = 'a script logs too much: the rest is left out';
+const logIsFull = 'script exceeded its log output limit; further lines are dropped';
 
-/** A node of a ring that is silent for longer is taken for down by the others. */
+/**
+ * Script time limit in a ring. Peers would consider a node down if it stayed silent much longer.
+ */
 const timeInRingMaxMs = 500;
 
 const lookEveryMs = 20;
@@ -284,8 +293,8 @@ function timeLimitMs(ports: Ports): number {
 const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const;
 
 /**
- * The session in which a connection's scripts run, one at a time. SELECT in a script is for the
- * script alone, and it always speaks RESP2 unless it says so.
+ * Resets and returns the session that a connection's scripts share. SELECT in a script affects only
+ * that script, and a script uses RESP2 unless it asks for RESP3.
  */
 function scriptSession(session: Session, seen: SeenContexts | undefined, nowMs: number): Session {
   const { id, address, localAddress, createdAtMs } = session;
@@ -304,7 +313,7 @@ function scriptSession(session: Session, seen: SeenContexts | undefined, nowMs: 
   return own;
 }
 
-/** Redis hands these on to its replicas, and so keeps them from scripts that only read. */
+/** Redis propagates these commands to replicas, so it forbids them in read-only scripts. */
 const asWrites = new Set(['publish', 'spublish', 'pfcount']);
 
 const unknownCommand = new ErrorReply('ERR Unknown Redis command called from script');
@@ -347,16 +356,17 @@ function replyOf(answer: ScriptReply): Reply {
   }
 }
 
-// A command that cannot answer in the turn (KEYS, SCAN) makes a script run again, with a new time
-// limit each time. One that works its way through a database may take that long; one that keeps
-// asking is in an endless loop, and has the time of one run for all of them together.
+// A command that cannot reply synchronously (KEYS, SCAN) restarts the script with a fresh time
+// limit. That is legitimate for a script that iterates over a database. A script that keeps
+// repeating its requests is assumed to be in an infinite loop, and all its runs share one time
+// limit.
 
-/** A SCAN over millions of keys needs fewer. */
+/** Maximum number of distinct requests tracked. This is enough to SCAN millions of keys. */
 const waitsMax = 1000;
 const repeatsMax = 10;
 
 class ScriptWaits {
-  /** When the first run began that had to wait. */
+  /** Start time of the first run that had to wait. */
   readonly sinceMs: number;
   readonly #requests = new Set<string>();
   #count = 0;

@@ -8,16 +8,16 @@ import { copiedAll } from '../protocol/arguments.ts';
 import { RelayedError } from '../protocol/errors.ts';
 import { asUnit, replyOf, untilTurnEnds, within } from '../transactions/together.ts';
 
-/** Scripts that run together at most; fewer if they take long. */
+/** Maximum number of pipelined scripts in one batch. Slow scripts end a batch early. */
 const togetherMax = 100;
 
-/** The bytes of one client's scripts that may wait. */
+/** Maximum total size of one client's queued scripts. */
 const waitingBytesMax = 1024 * 1024;
 
 interface Kind {
-  /** Runs a script in a unit that has begun. */
+  /** Runs a script inside an open transaction. */
   readonly inside: Handler;
-  /** Runs it as a unit of its own. */
+  /** Runs a script as its own transaction. */
   readonly alone: Handler;
 }
 
@@ -26,11 +26,14 @@ interface Waiting {
   readonly args: readonly Buffer[];
   readonly keys: readonly Buffer[];
   readonly answer: Deferred<Reply>;
-  /** When it came, by the monotonic clock. */
+  /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
 }
 
-/** The handler of a command that runs scripts; see `asUnit`. */
+/**
+ * Creates the handler of a script command. In a ring, a connection's pipelined scripts are queued
+ * and run in batches. See `asUnit`.
+ */
 export function inLine(
   inside: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
@@ -53,12 +56,15 @@ export function inLine(
 class ScriptLine {
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
-  /** The first so many have failed together, and run one by one. */
+  /**
+   * Number of scripts at the head of the queue that must run individually because their batch was
+   * aborted.
+   */
   #suspects = 0;
-  /** A script is unanswered. */
+  /** True while a script is in flight. */
   isRunning = false;
 
-  /** Whether another one may come. */
+  /** True if another script may be queued. */
   get isOpen(): boolean {
     return this.isRunning && this.#waitingBytes < waitingBytesMax;
   }
@@ -78,7 +84,7 @@ class ScriptLine {
   }
 
   #goOn(call: Call): void {
-    // What a client had sent when it left does not begin any more.
+    // Drop the queued scripts of a client that has disconnected.
     if (call.session.isGone) this.#waiting = [];
     const scripts = this.#waiting.slice(0, this.#suspects > 0 ? 1 : togetherMax);
     this.isRunning = scripts.length > 0;
@@ -110,7 +116,10 @@ class ScriptLine {
   }
 }
 
-/** Answers the first ones: as many as fit into a turn. */
+/**
+ * Runs as many scripts from the head of the queue as fit into one time slice, and returns their
+ * replies.
+ */
 function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply[]> {
   const { session, ports } = call;
   const { db, r, w } = session;

@@ -1,4 +1,4 @@
-/** EVAL and its like, and SCRIPT. How a script runs is in `run-script.ts`. */
+/** The EVAL family and SCRIPT. See `run-script.ts` for script execution. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -24,13 +24,14 @@ function bySource(isReadOnly: boolean): Handler {
   return (call, args) => {
     const source = argument(args, 1);
     const isIt = (kept: Script): boolean => kept.sha1 === sha1Of(source);
-    // Once: a SCRIPT FLUSH behind it in the same transaction is not repeated either.
+    // Cache the script only on the first attempt, because a later SCRIPT FLUSH in the same
+    // transaction is not repeated on a restart either.
     const script = unitOf(call).keep('source', () => call.scripts.take(source, 'evaluated'), isIt);
     return runScript(call, script, scriptArguments(args, isReadOnly));
   };
 }
 
-/** Here, or at another member. */
+/** Looks a script up in the local cache, and then on the other members. */
 function find({ ports, scripts }: Call, sha1: string): Later<KnownScript | undefined> {
   const known = scripts.find(sha1);
   if (known !== undefined || !/^[0-9a-f]{40}$/.test(sha1)) return known;
@@ -73,7 +74,7 @@ function flush({ scripts, ports }: Call, args: readonly Buffer[]): Later<Reply> 
 const debug: Handler = (_call, args) => {
   if (isWord(args[2], 'no')) return ok;
   if (isWord(args[2], 'yes') || isWord(args[2], 'sync')) {
-    throw new RedisError('ERR scripts cannot be debugged here');
+    throw new RedisError('ERR script debugging is not supported');
   }
   throw new RedisError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
 };

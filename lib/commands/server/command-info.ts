@@ -1,7 +1,7 @@
 /**
- * COMMAND: describes the command table to clients. Cluster clients (redis-py, go-redis) find the
- * keys of any request by it, redis-cli makes its hints of it. Everything is derived from the rows
- * and the few facts of `command-facts.ts`; the shapes are Redis 7's.
+ * COMMAND describes the command table to clients. Cluster clients (redis-py, go-redis) use it to
+ * find the keys of a request, and redis-cli uses it for hints. The replies have the Redis 7 format
+ * and are derived from the command table and `command-facts.ts`.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
@@ -49,7 +49,7 @@ function keySpecs(entry: CommandEntry, keys: KeyPositions): readonly Reply[] {
   const accesses = entry.row.keyCountAt === undefined ? known : known.slice(0, -1);
   return accesses.map((access, at) => {
     const first = keys.first + at;
-    // Each stands for one key, the last one for all that are left.
+    // Each spec covers one key, except the last, which covers all remaining keys.
     const toLast = keys.last < 0 ? keys.last : keys.last - first;
     return new MapReply([
       ['flags', words(access)],
@@ -66,7 +66,7 @@ function keySpecs(entry: CommandEntry, keys: KeyPositions): readonly Reply[] {
   });
 }
 
-/** Keys whose number stands before them. */
+/** Builds the key spec for keys that follow a `numkeys` argument. */
 function countedKeySpec(entry: CommandEntry, countAt: number): Reply {
   return new MapReply([
     ['flags', words(accessesOf(entry).at(-1) ?? [])],
@@ -88,7 +88,10 @@ interface Behind {
   readonly limit: number;
 }
 
-/** Keys that are half of what follows a word, and a key that is written. */
+/**
+ * Key ranges after a keyword: half of the remaining arguments (STREAMS), or one destination
+ * (STORE).
+ */
 const halfBehind: Behind = { access: ['RO', 'access'], last: -1, limit: 2 };
 const oneBehind: Behind = { access: replaces, last: 0, limit: 0 };
 
@@ -253,9 +256,9 @@ const subcommands: readonly Command[] = [
   helpSubcommand('server', '5.0.0'),
 ];
 
-// COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a request, and what it does with them.
+// COMMAND GETKEYS and GETKEYSANDFLAGS report the keys of a request and how they are accessed.
 
-/** Throws what Redis answers if there are none. */
+/** Returns the keys of a request, or throws the same error as Redis if they cannot be extracted. */
 function keysOf(entry: CommandEntry | undefined, request: readonly Buffer[]): readonly Buffer[] {
   if (entry === undefined) throw new RedisError('ERR Invalid command specified');
   const { keys, keysBehind, keyCountAt, flags } = entry.row;
@@ -272,7 +275,7 @@ function keysOf(entry: CommandEntry | undefined, request: readonly Buffer[]): re
   throw new RedisError('ERR Invalid arguments specified for command');
 }
 
-/** Whether there are as many keys as the request says, and any. */
+/** True if `numkeys` is positive and that many keys follow it. */
 function hasAll(request: readonly Buffer[], countAt: number): boolean {
   const { length } = countedKeys(request, countAt);
   return length > 0 && length === Number(request[countAt]);

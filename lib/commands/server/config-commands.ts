@@ -1,4 +1,7 @@
-/** CONFIG over the directives: this server's own, and those of Redis that clients ask for. */
+/**
+ * CONFIG subcommands. They cover Redynamo's own directives and the Redis directives that clients
+ * query.
+ */
 import { bytesOf, textOf } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -91,7 +94,7 @@ const subcommands: readonly Command[] = [
     name: 'rewrite',
     arity: 2,
     since: '2.8.0',
-    summary: 'Set the configuration file to what is in force',
+    summary: 'Rewrite the configuration file with the current settings',
     syntax: '',
     handler: rewrite,
   },

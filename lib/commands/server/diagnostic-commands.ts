@@ -1,4 +1,4 @@
-/** MONITOR, SLOWLOG and LATENCY: commands for looking at a server that runs. */
+/** MONITOR, SLOWLOG and LATENCY: diagnostics for a running server. */
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, noReply, ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { Call, Command, CommandEntry } from '../core/command.ts';
@@ -170,7 +170,7 @@ const latencySubcommands: readonly Command[] = [
     arity: -2,
     flags: operator,
     since: '7.0.0',
-    summary: 'Return how long commands took, as a cumulative distribution',
+    summary: 'Return the cumulative distribution of command latencies',
     syntax: '[command [command ...]]',
     handler: histogram,
   },

@@ -1,8 +1,8 @@
 /**
- * INFO: sections of `name:value` lines, as every client's ready check, every dashboard and
- * redis-cli read them. The field names and the order of the sections are Redis 7's; `dynamo` is our
- * own. Fields for features that this server lacks (replicas, evictions, child processes, ...) are
- * constants where monitors read them.
+ * INFO returns sections of `name:value` lines, which client ready checks, dashboards and redis-cli
+ * parse. Field names and section order follow Redis 7, and the `dynamo` section is an extension.
+ * Fields of unsupported features (replicas, eviction, child processes, ...) are reported as
+ * constants if monitoring tools expect them.
  */
 import { after, type Later } from '../../base/later.ts';
 import { humanSize } from '../../base/units.ts';
@@ -110,7 +110,7 @@ function memoryFields({ ports, scripts }: Call): InfoFields {
     ['used_memory_rss_human', humanSize(facts.residentBytes)],
     ['used_memory_peak', facts.peakMemoryBytes],
     ['used_memory_peak_human', humanSize(facts.peakMemoryBytes)],
-    // Scripts have no memory of their own.
+    // Lua scripts do not have a separate heap.
     ['used_memory_lua', 0],
     ['used_memory_lua_human', humanSize(0)],
     ['number_of_cached_scripts', scripts.count],

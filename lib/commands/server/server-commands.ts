@@ -1,4 +1,4 @@
-/** Commands about the node: INFO, TIME, ROLE, DEBUG SLEEP, REPLICAOF NO ONE. */
+/** Server commands: INFO, TIME, ROLE, DEBUG SLEEP and REPLICAOF NO ONE. */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later } from '../../base/later.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
@@ -11,7 +11,8 @@ import { isEnabledFor } from './protected-actions.ts';
 import { waitCommand } from './wait.ts';
 
 function time(call: Call): Reply {
-  // Anew in each run, as others may have stored later times, unless the script names keys by it.
+  // Read the clock again on each transaction attempt, because other clients may have stored later
+  // times. Reuse the previous value only if the script derives key names from it.
   const isKept = (): boolean => call.unit?.hasStrayed === true;
   const nowUs = drawn(call, 'time', () => call.ports.server.timeUs(), isKept);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
@@ -22,9 +23,7 @@ const debugNotAllowed =
   'run it from a local connection, otherwise you need to set this option in the configuration ' +
   'file, and then restart the server.';
 
-/**
- * DEBUG SLEEP holds up its own connection and not the node, so that other clients need not wait.
- */
+/** DEBUG SLEEP blocks only the calling connection. Other clients are still served. */
 function debug({ session, ports }: Call, args: readonly Buffer[]): Later<Reply> {
   if (!isEnabledFor({ ports, session }, 'enable-debug-command')) {
     throw new RedisError(debugNotAllowed);
@@ -43,17 +42,21 @@ function debug({ session, ports }: Call, args: readonly Buffer[]): Later<Reply> 
 
 const sleepSecondsMax = 86_400;
 
-/** Scripts for operators say it to a server that is to be a master, and here every node is one. */
+/**
+ * Accepts REPLICAOF NO ONE as a no-op. Admin scripts use it to promote a server, and every node is
+ * already a master.
+ */
 function replicaOf(_: Call, [, host, port]: readonly Buffer[]): Reply {
   if (isWord(host, 'no') && isWord(port, 'one')) return new SimpleString('OK');
   throw new RedisError(
-    'ERR there are no masters and replicas: a node joins a ring with seeds HOST:PEERPORT',
+    'ERR master-replica replication is not supported; to join a ring, configure seeds ' +
+      'HOST:PEERPORT',
   );
 }
 
 const common = { group: 'server' } as const;
 
-/** Clients ask for the modules to know what a server can do. */
+/** Clients call MODULE LIST for feature detection. */
 const moduleSubcommands: readonly Command[] = [
   {
     ...common,
@@ -61,7 +64,7 @@ const moduleSubcommands: readonly Command[] = [
     arity: 2,
     flags: ['admin', 'noscript'],
     since: '4.0.0',
-    summary: 'List all modules loaded by the server, which are none',
+    summary: 'List the loaded modules (always empty)',
     syntax: '',
     handler: () => [],
   },
@@ -72,7 +75,7 @@ const replication: Omit<Command, 'name' | 'since'> = {
   ...common,
   arity: 3,
   flags: ['admin', 'noscript', 'stale', 'no_async_loading'],
-  summary: 'Make the node a master, which it is',
+  summary: 'Accepted for compatibility; every node is already a master',
   syntax: 'NO ONE',
   handler: replicaOf,
 };
@@ -114,7 +117,7 @@ export const serverCommands: readonly Command[] = [
     arity: -2,
     flags: ['admin', 'noscript', 'loading', 'stale'],
     since: '1.0.0',
-    summary: 'Hold up this connection, for tests',
+    summary: 'Block this connection for the given time, for testing',
     syntax: 'SLEEP seconds',
     handler: debug,
   },
@@ -136,7 +139,7 @@ export const serverCommands: readonly Command[] = [
     arity: 1,
     flags: ['admin', 'noscript', 'no_async_loading'],
     since: '1.0.0',
-    summary: 'Rewrite the commit log, which happens all the time',
+    summary: 'Accepted for compatibility; the commit log is compacted continuously',
     syntax: '',
     handler: () => new SimpleString('Background append only file rewriting started'),
   },

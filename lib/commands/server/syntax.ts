@@ -1,6 +1,6 @@
 /**
- * The grammar of a command row, read into the argument tree that COMMAND DOCS answers and redis-cli
- * makes its hints of. HELP uses the same notation:
+ * Parses a command's syntax string into the argument tree that COMMAND DOCS returns and redis-cli
+ * uses for hints. HELP uses the same notation:
  *
  *   key [key ...]      one or more        [NX | XX]      optional, one of
  *   <ON | OFF>         one of             EX seconds     a token and its value
@@ -9,11 +9,11 @@
 export interface SyntaxArgument {
   readonly name: string;
   readonly type: 'key' | 'string' | 'integer' | 'pattern' | 'pure-token' | 'oneof' | 'block';
-  /** The word before the value, or the whole argument. */
+  /** The keyword that precedes the value or, for a pure token, the argument itself. */
   readonly token?: string;
   readonly optional?: boolean;
   readonly multiple?: boolean;
-  /** The token is said again before each value. */
+  /** True if the token is repeated before each value. */
   readonly repeatsToken?: boolean;
   readonly parts?: readonly SyntaxArgument[];
 }
@@ -65,7 +65,7 @@ class Reader {
     return true;
   }
 
-  /** `[...]`: a new optional argument, or the repetition of what stands before it. */
+  /** Parses `[...]`, which is either an optional argument or a repetition of the preceding ones. */
   #optional(before: SyntaxArgument[]): void {
     const { choices, repeats } = this.#bracket();
     const [only = []] = choices;
@@ -98,7 +98,7 @@ class Reader {
     return choices;
   }
 
-  /** A placeholder, a token, a token with its value, or `<a | b>`. */
+  /** Parses a placeholder, a token, a token with its value, or `<a | b>`. */
   #single(): SyntaxArgument {
     const word = this.#peek() ?? '';
     if (word === '<') return grouped(this.#bracket().choices);
@@ -120,7 +120,7 @@ function placeholder(name: string): SyntaxArgument {
   return { name, type: name === 'pattern' ? 'pattern' : 'string' };
 }
 
-/** One argument out of alternatives, each of which is a sequence. */
+/** Combines alternative argument sequences into a single argument. */
 function grouped(choices: readonly (readonly SyntaxArgument[])[]): SyntaxArgument {
   const alternatives = choices.map(blockOf);
   const [first] = alternatives;

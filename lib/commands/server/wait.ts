@@ -1,10 +1,11 @@
 /**
- * WAIT numreplicas timeout: how many members beyond the first hold every write of this connection,
- * asked again until there are enough or the time is up. Only its own connection waits.
+ * WAIT numreplicas timeout: returns how many replicas, not counting the first, hold all writes of
+ * this connection. It polls the owners until there are enough or the timeout expires, and blocks
+ * only the calling connection.
  *
- * If it asks for more members than exist, WAIT with timeout 0 ("for ever") answers at once; with a
- * timeout it waits that long, as in Redis. A connection that has written nothing is answered the
- * number of replicas that a write of its database has, as Redis does.
+ * If more replicas are requested than exist, timeout 0 (forever) returns immediately, while any
+ * other timeout runs to its end as in Redis. Also as in Redis, a connection that has written
+ * nothing gets the full replica count of its database.
  */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
@@ -12,7 +13,7 @@ import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command } from '../core/command.ts';
 import { argument, clampedInteger } from '../protocol/arguments.ts';
 
-/** The pauses before the members are asked again grow, since an owner may be away for long. */
+/** Polling backs off exponentially, because an owner may be down for a long time. */
 const firstStepMs = 25;
 const stepGrowth = 1.125;
 const stepMsMax = 1000;
@@ -47,7 +48,7 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
       next.follow(ask);
       await next;
       if (isOver || replicasCount() >= wanted) break;
-      // A client that has closed its side gets the answer, if that is sure to come.
+      // A client that has half-closed its connection gets a reply only if the wait has a timeout.
       if (!session.mayWait && timeoutMs === 0) return session.giveUp();
       next = new Deferred();
       const step = isHopeless ? undefined : timers.after(stepMs, () => next.settle(undefined));
@@ -75,7 +76,9 @@ export const waitCommand: Command = {
   flags: ['noscript'],
   group: 'generic',
   since: '3.0.0',
-  summary: 'Wait until the writes of this connection are held by so many further members',
+  summary:
+    'Wait until the writes of this connection have reached the given number of ' +
+    'additional replicas',
   syntax: 'numreplicas timeout',
   handler: wait,
 };

@@ -1,19 +1,19 @@
-/** The client connections of this node, as commands see them. */
+/** The command layer's interface to this node's client connections. */
 import type { Subscriber } from '../../cluster/pubsub/topics.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Session } from './session.ts';
 
-/** Buffer sizes of one connection, for CLIENT LIST. All in bytes, or counts where named so. */
+/** Buffer usage and idle time of one connection, for CLIENT LIST. */
 export interface ClientUse {
-  /** File descriptor, or -1 where there is none. */
+  /** File descriptor, or -1 if there is none. */
   readonly fd: number;
-  /** Unparsed input held. */
+  /** Size of the buffered input that has not been parsed. */
   readonly queryBytes: number;
-  /** Replies not yet taken by the socket. */
+  /** Size of the replies that have not been written to the socket. */
   readonly outputBytes: number;
-  /** Replies not yet ready. */
+  /** Number of requests whose replies are not ready. */
   readonly pendingReplies: number;
-  /** Since something last came or went, to the second. */
+  /** Time since the last input or output, with one-second resolution. */
   readonly idleMs: number;
 }
 
@@ -21,24 +21,24 @@ export interface Client extends Subscriber {
   readonly session: Session;
   use(): ClientUse;
   /**
-   * As `push`, but behind the replies to all requests that have begun. Only a reply for which the
-   * client waits until a key has something comes later.
+   * Like `push`, but sends the message after the replies to all requests that have started. It does
+   * not wait for a command that is blocked on a key.
    */
   pushBehind(message: Reply): void;
-  /** Closes the connection: at once, or after its pending replies. */
+  /** Closes the connection, either immediately or after sending its pending replies. */
   kill(when: 'now' | 'after-replies'): void;
 }
 
 /** The connections of this node, oldest first. */
 export interface Clients {
-  /** Clients that connect from now on have ids above this one. */
+  /** Makes all future client ids greater than `id`. */
   numberAbove(id: number): void;
   all(): readonly Client[];
   byId(id: number): Client | undefined;
   readonly count: number;
 }
 
-/** Counters of the client side since start (or CONFIG RESETSTAT). */
+/** Client traffic counters since startup or the last CONFIG RESETSTAT. */
 export interface Traffic {
   connectionsReceived: number;
   connectionsRejected: number;

@@ -1,50 +1,55 @@
 /**
- * The keys of a connection's unanswered commands. On one node the replica keeps the order per key,
- * so commands may start while earlier ones are unanswered. Over a ring they take different ways (a
- * plain SET is stored at once, an INCR reads a quorum first, a GET asks the fastest), and one
- * could overtake another. So commands on one key overlap only if they use the same path, and no
- * other node has come to decide on keys between them. Any other command waits for them, while those
- * on other keys go on. A connection has one database in use while anything is in flight: SELECT
- * overlaps nothing.
+ * Preserves the per-key order of a connection's pipelined commands.
  *
- * Keys are compared by a hash: two keys with the same hash wait for each other needlessly.
+ * On a single node the replica keeps that order, so commands can start while earlier ones are in
+ * flight. In a ring they take different paths and could overtake each other: a plain SET is stored
+ * immediately, INCR reads a quorum first, and GET asks the fastest replicas. Commands on the same
+ * key therefore overlap only if they use the same path and no coordinator has changed in between.
+ * Otherwise the later command waits, while commands on other keys proceed. The database is not
+ * tracked, because SELECT never overlaps other commands.
+ *
+ * Keys are compared by hash. A collision only causes unnecessary waiting.
  */
 import { type Chained, Chains } from '../../base/chains.ts';
 import { Deferred, type Listener, tell } from '../../base/later.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
-/** Commands go the same way as long as nothing of this changes. */
+/** Commands with the same access path and routing version cannot overtake each other. */
 export interface Way {
   readonly path: AccessPath;
   /** See `ClusterPort.wayChanges`. */
   readonly changes: number;
 }
 
-/** The bytes of a connection's requests that may wait for earlier ones on their keys. */
+/**
+ * Maximum total size of a connection's requests that are waiting for earlier commands on their
+ * keys.
+ */
 const waitingBytesMax = 1024 * 1024;
 /**
- * The arguments of slow commands in flight. Each has its deadline from its start, and an owner
- * takes a second for some 10,000 elements: of a thousand long SADDs most would end late.
+ * Maximum total argument count of the expensive commands in flight. A command's timeout runs from
+ * its start, and an owner processes about 10,000 elements per second, so most of a thousand large
+ * SADDs would otherwise time out.
  */
 const argumentsMax = 4000;
-/** More make any command slow. */
+/** A command with more arguments than this counts as expensive. */
 const fewArguments = 10;
 /**
- * What a unit of work counts for at least. Each reads before it writes, so where the machines are
- * busy with other work, many of a thousand HSETs would end late.
+ * Minimum weight of a transaction, in arguments. Transactions read before they write, so on busy
+ * machines many of a thousand concurrent HSETs would time out.
  */
 const unitArguments = 12;
 
 /**
- * Overlapping commands on one key, which go the same way. The next ones begin when all of them
- * are answered.
+ * A group of concurrent commands with the same key and route. The next group starts once all of
+ * them have completed.
  */
 class Flight implements Chained<Flight>, Listener<unknown> {
   readonly hash32: number;
   readonly way: Way;
   next: Flight | undefined;
   readonly #all: Chains<Flight>;
-  /** The turn of the latest command that had to wait, until it begins. */
+  /** The barrier of the most recent command that had to wait. Cleared when that command starts. */
   #turn: Deferred<void> | undefined;
   #over: Deferred<void> | undefined;
   #open = 0;
@@ -56,8 +61,8 @@ class Flight implements Chained<Flight>, Listener<unknown> {
   }
 
   /**
-   * What the next command that goes this way must wait for. Those that wait for the same begin in
-   * one turn, so by the same routes.
+   * Returns the barrier that the next command on `route` must wait for, if any. Commands that share
+   * a barrier start in the same tick, so they are routed identically.
    */
   turnOf(way: Way): Deferred<void> | undefined {
     if (this.goes(way)) return this.#turn;
@@ -84,7 +89,7 @@ class Flight implements Chained<Flight>, Listener<unknown> {
     if (this.#open > 0) return;
     this.#all.remove(this);
     const over = this.#over;
-    // Not at once, or a thousand commands that wait for each other would make a deep stack.
+    // Resolve in a microtask, so that a long chain of waiting commands does not overflow the stack.
     if (over !== undefined) void Promise.resolve().then(() => over.settle());
   }
 
@@ -94,23 +99,26 @@ class Flight implements Chained<Flight>, Listener<unknown> {
 }
 
 export class KeysInFlight {
-  /** The latest flight of each key. */
+  /** The most recent command group of each key. */
   readonly #flights = new Chains<Flight>();
-  /** The bytes of commands that wait for others. */
+  /** Total size of the commands that are waiting for earlier ones. */
   waitingBytes = 0;
-  /** The arguments of slow commands. */
+  /** Total argument count of the expensive commands in flight. */
   #argumentCount = 0;
 
   get isEmpty(): boolean {
     return this.#flights.size === 0;
   }
 
-  /** The next command has to wait until all are answered. */
+  /** True if a limit is exceeded, so the next command must wait for all pending replies. */
   get isCrowded(): boolean {
     return this.waitingBytes > waitingBytesMax || this.#argumentCount > argumentsMax;
   }
 
-  /** Settles once a command would overtake nothing; undefined: it may start now. */
+  /**
+   * Returns a barrier that resolves once a command can start without overtaking another, or
+   * undefined if it can start now.
+   */
   turnOf(way: Way, keys: readonly Buffer[]): Deferred<void> | undefined {
     if (this.isEmpty) return undefined;
     let first: Deferred<void> | undefined;
@@ -128,7 +136,7 @@ export class KeysInFlight {
     return all;
   }
 
-  /** A command is in flight until its reply is here. `turn`: what it waits for, by `turnOf`. */
+  /** Tracks a command until its reply is ready. `barrier` is the result of `barrierFor`. */
   add(
     way: Way,
     keys: readonly Buffer[],
@@ -143,7 +151,7 @@ export class KeysInFlight {
     }
   }
 
-  /** What a command that is in flight has to do, by the number of its arguments. */
+  /** Charges a command's argument count against the in-flight limit until its reply is ready. */
   weigh(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
     const mayBeUnit = path === 'unit' || path === 'edit';
     const weight = mayBeUnit ? Math.max(argumentCount, unitArguments) : argumentCount;
@@ -171,7 +179,7 @@ function always(): boolean {
   return true;
 }
 
-/** FNV-1a, with signed integers throughout, because larger numbers would make it slow. */
+/** FNV-1a hash. It uses only signed 32-bit integers, because larger numbers are slow. */
 function hashOf(key: Buffer): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = 0; at < key.length; at += 1) {

@@ -1,7 +1,7 @@
 /**
- * CLIENT PAUSE: commands that reach a paused node wait, and start in their order when the pause
- * ends by itself or by CLIENT UNPAUSE. Pausing again while paused can only widen it: the stronger
- * mode and the later end hold, as in Redis.
+ * Implements CLIENT PAUSE. Commands wait while the node is paused, and start in arrival order when
+ * the pause expires or CLIENT UNPAUSE ends it. As in Redis, pausing again can only extend the
+ * pause: the stricter mode and the later end time apply.
  */
 import { Deferred } from '../../base/later.ts';
 import type { Timer, Timers } from '../../base/runtime/ports.ts';
@@ -9,21 +9,21 @@ import type { Session } from './session.ts';
 
 export class Pause {
   readonly #timers: Timers;
-  /** Which commands wait: none, those that may write (scripts too), or all. */
+  /** Which commands are paused. `write` covers every command that may write, including scripts. */
   #mode: 'none' | 'write' | 'all' = 'none';
   /** SHUTDOWN SAVE holds writes independently of CLIENT PAUSE and UNPAUSE. */
   #isShuttingDown = false;
   #endAtMs = 0;
   #timer: Timer | undefined;
   #over = new Deferred<void>();
-  /** Connections with a waiting command; their next commands wait behind it. */
+  /** Connections with a paused command. Their later commands must wait too. */
   readonly #waiting = new Set<Session>();
 
   constructor(timers: Timers) {
     this.#timers = timers;
   }
 
-  /** Settled when the present pause ends. */
+  /** Resolves when the current pause ends. */
   get over(): Deferred<void> {
     return this.#over;
   }
@@ -32,12 +32,12 @@ export class Pause {
     return this.#mode !== 'none' || this.#isShuttingDown;
   }
 
-  /** How many connections wait. */
+  /** Number of paused connections. */
   get count(): number {
     return [...this.#waiting].filter((session) => !session.isGone).length;
   }
 
-  /** Whether this command has to wait for `over`. */
+  /** True if the command must wait for `resumed`. Its connection is then marked as paused. */
   holds(session: Session, mayWrite: boolean): boolean {
     if (this.#mode === 'none' && !this.#isShuttingDown) return false;
     const held = this.#mode === 'all' || mayWrite || this.#waiting.has(session);

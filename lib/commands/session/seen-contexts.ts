@@ -1,10 +1,10 @@
 /**
- * DYN.CONTEXT TRACK: what one connection has seen of each key, so that unchanged code becomes a
- * causal client. A GET or a write of a key replaces what is remembered of it by the context of its
- * result; the next plain SET carries that, and DEL and GETDEL remove what it covers.
+ * DYN.CONTEXT TRACK records the causal context that a connection last saw for each key, so that
+ * unmodified applications act as causal clients. A GET or write stores the context of its result.
+ * The next plain SET sends that context, and DEL and GETDEL remove the values that it covers.
  *
- * What a SET carries depends on the answer before it. Under TRACK the commands of a connection
- * therefore do not overlap (dispatcher.ts), and neither do the steps of one command (`inOrder`).
+ * The context of a SET depends on the previous reply. While tracking is on, a connection therefore
+ * runs its commands one at a time (dispatcher.ts), and also the steps within a command (`inOrder`).
  */
 import { RedisError } from '../../base/errors.ts';
 import { isLater, type Later } from '../../base/later.ts';
@@ -14,8 +14,9 @@ import { type Key, keyText } from '../../replication/transactions/unit.ts';
 export const trackedKeysMax = 1000;
 
 const tooManyKeys =
-  `ERR this connection tracks ${trackedKeysMax} keys, the most it may: ` +
-  'DYN.CONTEXT TRACK OFF and ON forgets them, DYN.GET and DYN.PUT need no tracking';
+  `ERR this connection tracks ${trackedKeysMax} keys, which is the limit; reset it ` +
+  'with DYN.CONTEXT TRACK OFF and ON, or use DYN.GET and DYN.PUT, which need no ' +
+  'tracking';
 
 export class SeenContexts {
   readonly #seen = new Map<string, VersionVector>();
@@ -26,7 +27,7 @@ export class SeenContexts {
     this.#before = before;
   }
 
-  /** For a unit of work, which may run again from the start: `adopt` keeps what it has learned. */
+  /** Creates an overlay for a transaction, which may be restarted. `adopt` merges it back. */
   fork(): SeenContexts {
     return new SeenContexts(this);
   }
@@ -35,14 +36,14 @@ export class SeenContexts {
     for (const [key, seen] of fork.#seen) this.#seen.set(key, seen);
   }
 
-  /** Starts an operation when the one before it has ended, however it ended. */
+  /** Starts an operation once the previous one has succeeded or failed. */
   inOrder<T>(start: () => Later<T>): Later<T> {
     const started = isLater(this.#last) ? this.#last.then(start, start) : start();
     this.#last = isLater(started) ? started : undefined;
     return started;
   }
 
-  /** The context of the key for this connection; undefined if it has not read or written it. */
+  /** Returns the key's context, or undefined if this connection has not read or written it. */
   recall(target: Key): VersionVector | undefined {
     return this.#seen.get(keyText(target.db, target.key)) ?? this.#before?.recall(target);
   }
@@ -51,7 +52,7 @@ export class SeenContexts {
     this.#seen.set(keyText(db, key), seen);
   }
 
-  /** Refuses a key that there is no room to remember, before anything is done to it. */
+  /** Throws if tracking the key would exceed the limit. Call this before accessing the key. */
   admit(key: Key): void {
     if (this.#size < trackedKeysMax || this.recall(key) !== undefined) return;
     throw new RedisError(tooManyKeys);

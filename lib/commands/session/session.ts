@@ -8,24 +8,27 @@ import type { SeenContexts } from './seen-contexts.ts';
 import type { User } from './users.ts';
 import type { WrittenKeys } from './written-keys.ts';
 
-/** A command waiting for EXEC; owns its bytes. */
+/** A command queued by MULTI, with its own copy of the arguments. */
 export interface QueuedRequest {
   readonly entry: CommandMetadata;
   readonly args: readonly Buffer[];
 }
 
-/** The version of a key that WATCH saw; equal only for equal visible states. */
+/** A key and its version at the time of WATCH. Equal versions imply equal visible states. */
 export interface Watched {
   readonly db: number;
   readonly key: Buffer;
   readonly version: string;
 }
 
-/** A command that waits, or may be about to. */
+/** A command that is blocked or may be about to block. */
 export interface ClientWait {
-  /** For a key, for members (WAIT), or for its first look, which tells whether it has to wait. */
+  /**
+   * What the command is waiting for: a key, replicas (WAIT), or its first attempt (`look`), which
+   * determines whether it blocks.
+   */
   readonly on: 'key' | 'members' | 'look';
-  /** It answers this instead of waiting on. */
+  /** Unblocks the command with the given reply. */
   end(reply: Reply): void;
 }
 
@@ -39,105 +42,113 @@ export interface ReplyStream {
 }
 
 /**
- * The state of one connection that commands read and change. The server makes one per connection
- * (the simulator one per simulated client) and passes it with every command.
+ * Per-connection state that commands read and modify. The server creates one session for each
+ * connection (the simulator for each simulated client) and passes it to every command.
  */
 export class Session implements Recipient {
   readonly id: number;
-  /** `ip:port` of the client and of our end. */
+  /** The remote and local addresses, as `ip:port`. */
   readonly address: string;
   readonly localAddress: string;
-  /** Monotonic clock. */
+  /** Creation time on the monotonic clock. */
   readonly createdAtMs: number;
   /**
-   * While the connection has its turn: when that began, or the last command in it ended; else 0.
-   * So in a pipeline the clock is read once for each command, not twice.
+   * The last clock reading in this connection's time slice: its start, or the end of the previous
+   * command. 0 outside the slice. This lets a pipeline read the clock once per command instead of
+   * twice.
    */
   turnAtMs = 0;
-  /** What MONITOR shows as the origin of its commands. */
+  /** The origin that MONITOR shows for this session's commands. */
   source: string;
-  /** Lower-case full name, `client|list`; empty before the first. */
+  /** Lowercase full name, such as `client|list`. Empty before the first command. */
   lastCommand = '';
 
   authenticated = false;
-  /** Undefined: no client, and it may do everything. */
+  /** The ACL user. Undefined for internal sessions, which are unrestricted. */
   user: User | undefined;
   protocol: 2 | 3 = 2;
   db = 0;
   name = '';
   libraryName = '';
   libraryVersion = '';
-  /** skip: the next request is not answered; skipping: it is being run. */
+  /**
+   * CLIENT REPLY mode. `skip` suppresses the next request's reply, and becomes `skipping` while
+   * that request runs.
+   */
   replies: 'on' | 'off' | 'skip' | 'skipping' = 'on';
   /** Undefined if the session has no connection of its own. */
   stream: ReplyStream | undefined;
   noEvict = false;
   noTouch = false;
-  /** Run nothing more and close once the replies so far are sent (QUIT, CLIENT KILL of oneself). */
+  /**
+   * If true, the connection runs no more commands and closes after its pending replies (QUIT, or
+   * CLIENT KILL on itself).
+   */
   closing = false;
 
   wait: ClientWait | undefined;
   /**
-   * False once the client sends nothing more, or the server stops: a command that waits for a key
-   * then ends without an answer, as in Redis.
+   * False once the client has half-closed the connection or the server is stopping. A blocked
+   * command then ends without a reply, as in Redis.
    */
   mayWait = true;
-  /** A request waits for the end of CLIENT PAUSE. */
+  /** True while a request is held by CLIENT PAUSE. */
   isPaused = false;
 
   /** Set between MULTI and EXEC. */
   queue: QueuedRequest[] | undefined;
-  /** A queued command was refused, so EXEC will be. */
+  /** True if a command was rejected during MULTI, so EXEC must abort. */
   queueFailed = false;
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
   queuedBytes = 0;
-  /** EXEC runs only the first of them, as many as fit into a turn. */
+  /** If true, EXEC runs only as many queued commands as fit into one time slice. */
   queueMayStop = false;
-  /** By `keyText`. */
+  /** The keys under WATCH, indexed by `keyText`. */
   watched = new Map<string, Watched>();
 
-  /** What it listens to; undefined: it has never subscribed. */
+  /** Undefined until the client first subscribes. */
   subscriptions: ClientSubscriptions | undefined;
 
-  /** MONITOR: it is shown all commands. */
+  /** True after MONITOR. */
   isMonitor = false;
 
-  /** CLIENT TRACKING ON: it keeps what it has read. */
+  /** Client-side caching options, set by CLIENT TRACKING ON. */
   caching: Caching | undefined;
 
-  /** DYN.QUORUM; undefined = the node's default. */
+  /** Quorum overrides from DYN.QUORUM. Undefined means the node's default. */
   r: number | undefined;
   w: number | undefined;
-  /** DYN.CONTEXT TRACK ON: what this connection has seen of each key. */
+  /** The causal context last seen for each key. Set by DYN.CONTEXT TRACK ON. */
   contexts: SeenContexts | undefined;
 
-  /** The session in which its scripts run their commands. */
+  /** The internal session in which this connection's scripts run their commands. */
   inScripts: Session | undefined;
-  /** The session for which this one runs commands, as that of scripts does. */
+  /** For an internal session, such as a script's, the client session that it acts for. */
   caller: Session | undefined;
 
-  /** The bytes of its edits that wait for others of their keys (edit-lines.ts). */
+  /** Total size of this connection's queued string edits, such as APPEND (edit-lines.ts). */
   editBytes = 0;
 
-  /** Only in a ring of several members: what its unanswered commands use. */
+  /** Keys of the commands in flight. Used only in a multi-node ring. */
   inFlight: KeysInFlight | undefined;
-  /** Likewise: its scripts that are unanswered. */
+  /** The queue of pipelined scripts. Used only in a multi-node ring. */
   scripts: { readonly isOpen: boolean } | undefined;
-  /** Likewise: what it has written, for WAIT. */
+  /** Keys that this connection has written, for WAIT. Used only in a multi-node ring. */
   written: WrittenKeys | undefined;
 
   /**
-   * What its commands have taken for the client, until their answers are written. Left out: an
-   * answer counts as written once it is there.
+   * Pops whose replies have not been written to the client yet. If undefined, a pop is acknowledged
+   * as soon as its reply is ready.
    */
   parcels: Parcel[] | undefined;
-  /** The client is connected to another node. */
+  /** True if the client is connected to another node, which forwarded its commands. */
   isElsewhere = false;
-  /** That node counts, logs and shows the commands. */
+  /**
+   * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
+   */
   isCountedElsewhere = false;
 
   #isGone = false;
-  /** Called when the client leaves. */
   #leavers: Set<() => void> | undefined;
 
   constructor(id: number, address: string, localAddress: string, nowMonotonicMs: number) {
@@ -148,19 +159,18 @@ export class Session implements Recipient {
     this.createdAtMs = nowMonotonicMs;
   }
 
-  /** The client has left: no answer reaches it any more. */
   get isGone(): boolean {
     return this.#isGone;
   }
 
-  /** A command of it waits, as CLIENT LIST shows. */
+  /** True if CLIENT LIST should show the client as blocked. */
   get isBlocked(): boolean {
     return this.wait !== undefined && this.wait.on !== 'look';
   }
 
   /**
-   * Calls `run` once the client leaves, or now if it has, for commands that wait and for what lasts
-   * as long as the connection. The function returned takes that back.
+   * Calls `run` when the client disconnects, or immediately if it already has. Used to clean up
+   * blocked commands and per-connection resources. Returns a function that removes the listener.
    */
   onLeave(run: () => void): () => void {
     if (this.#isGone) run();
@@ -169,7 +179,10 @@ export class Session implements Recipient {
     return () => void this.#leavers?.delete(run);
   }
 
-  /** The reply of a command that may not wait: none, and what was sent behind it is not run. */
+  /**
+   * Ends a command that is not allowed to block. The connection closes without sending a reply or
+   * running later commands.
+   */
   giveUp(): Reply {
     this.closing = true;
     return new Replies([]);
@@ -181,12 +194,12 @@ export class Session implements Recipient {
     else this.parcels.push(parcel);
   }
 
-  /** The answers with the first `count` are written. */
+  /** Acknowledges the first `count` pops, after their replies have been written. */
   confirmParcels(count: number): void {
     for (const parcel of this.parcels?.splice(0, count) ?? []) parcel.confirm();
   }
 
-  /** The connection is closed. */
+  /** Marks the connection as closed and runs the disconnect listeners. */
   leave(): void {
     if (this.#isGone) return;
     this.#isGone = true;
@@ -196,8 +209,9 @@ export class Session implements Recipient {
   }
 
   /**
-   * Redis takes nothing for a client that has stopped waiting, so that goes back. Any other pop
-   * counts whether its answer is read or not, and the commands behind it have built on it.
+   * Handles a pop whose client has disconnected. A blocked pop is requeued, because Redis pops
+   * nothing for a client that is no longer waiting. Any other pop stands even if its reply is never
+   * read, since later commands may depend on it.
    */
   #miss(parcel: Parcel): void {
     if (this.wait === undefined) parcel.confirm();
@@ -207,25 +221,28 @@ export class Session implements Recipient {
 
 export type CachingMode = 'default' | 'optin' | 'optout' | 'bcast';
 
-/** CLIENT TRACKING ON, with its options. */
+/** The options of CLIENT TRACKING ON. */
 export interface Caching {
   readonly mode: CachingMode;
   readonly prefixes: readonly Buffer[];
   readonly noLoop: boolean;
-  /** The id of the client that is told instead; 0: this one. */
+  /** Id of the client that receives the invalidations, or 0 if they are not redirected. */
   readonly redirect: number;
-  /** What CLIENT CACHING has said for the next command. */
+  /** The CLIENT CACHING setting for the next command. */
   next: 'yes' | 'no' | undefined;
   /** For a forwarded batch: collects the keys read, which the client's own node then tracks. */
   readonly collected?: Set<string>;
 }
 
-/** Listens to something now: Redis' client type `pubsub`. */
+/** True if the client has any subscription, which is the Redis client type `pubsub`. */
 export function isSubscribed({ subscriptions }: Session): boolean {
   return subscriptions !== undefined && !subscriptions.isEmpty;
 }
 
-/** RESP2 cannot tell a message from the answer to another command. */
+/**
+ * True for a subscribed RESP2 client. Its commands are restricted, because RESP2 cannot distinguish
+ * messages from replies.
+ */
 export function takesOnlyMessages(session: Session): boolean {
   return session.protocol === 2 && isSubscribed(session);
 }

@@ -1,8 +1,9 @@
 /**
- * The users of this node. Each node of a ring has its own, as it has its own `requirepass`.
+ * The ACL users of this node. Like `requirepass`, users are configured per node and are not
+ * replicated.
  *
- * A `User` stays the same object while its rights change, so what its connections may do changes
- * with them. Names are text of one character for each byte (latin1).
+ * A `User` is updated in place, so permission changes apply to its existing connections. Names are
+ * latin1 strings with one character per byte.
  */
 import { bytesOf, textOf } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -36,7 +37,9 @@ interface Login {
 
 export class User {
   readonly name: string;
-  /** What its requests are checked against; undefined: it may do everything. */
+  /**
+   * The permissions that requests are checked against, or undefined if the user is unrestricted.
+   */
   limits: Rights | undefined;
   #rights: Rights;
   #description: string | undefined;
@@ -61,13 +64,13 @@ export class User {
     this.limits = isUnlimited(rights, this.#catalogue) ? undefined : rights;
   }
 
-  /** Its rights as rules, as ACL LIST shows them. */
+  /** The user's rules in ACL LIST format. */
   get description(): string {
     this.#description ??= describe(this.#rights, this.#catalogue);
     return this.#description;
   }
 
-  /** Its name and rights without its passwords, for another node that runs its scripts. */
+  /** The user's name and rules, without passwords. Sent to peers that run the user's scripts. */
   get permissions(): string {
     if (this.#permissions !== undefined) return this.#permissions;
     // Older members reject the names of newer commands.
@@ -79,22 +82,22 @@ export class User {
     return this.#permissions;
   }
 
-  /** Clients are this user without a word. */
+  /** True if the user is enabled and needs no password. */
   get isOpen(): boolean {
     return this.#rights.isOn && this.#rights.nopass;
   }
 }
 
-/** A rule that is refused, with the reason. */
+/** Throws an error for an invalid ACL rule. */
 export type OnRuleError = (refused: string, reason: string) => never;
 
-/** The `aclfile`. */
+/** Access to the file named by the `aclfile` directive. */
 export interface UsersFile {
-  /** For messages. */
+  /** Used in error messages. */
   readonly path: string;
-  /** Fails with an Error that says why. */
+  /** Throws a descriptive Error if the file cannot be read. */
   read(): Buffer;
-  /** The file is the old one or the new one. */
+  /** Replaces the file atomically. */
   write(bytes: Buffer): void;
 }
 
@@ -103,28 +106,28 @@ const everything = ['+@all', '~*', '&*', 'on'];
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** What a `user` line says of it. */
+/** Formats the user as the arguments of a `user` directive. */
 function lineOf({ name, description }: User): string {
   return textOf(latin1(`${name} ${description}`));
 }
 
 export class Users {
-  /** That of connections which have not said who they are. */
+  /** The user of connections that have not authenticated explicitly. */
   readonly default: User;
   readonly catalogue: Catalogue;
   readonly log = new DenialLog();
-  /** Undefined: users are kept by the configuration. */
+  /** Undefined if users are defined in the configuration instead of an ACL file. */
   readonly file: UsersFile | undefined;
   readonly #byName = new Map<string, User>();
   readonly #settings: Settings;
   readonly #hashes: Hashes;
   readonly #serverLog: Log;
-  /** The last one, for the next script. */
+  /** Caches the last result of `remoteUser`. */
   #visitor: { readonly permissions: string; readonly user: User } | undefined;
-  /** The default user needs no password any more. */
+  /** Called when the default user is set to be enabled without a password. */
   onOpen: () => void = nothing;
 
-  /** Throws a RedisError if the file or the lines of the configuration are wrong. */
+  /** Throws a RedisError if the ACL file or a `user` directive is invalid. */
   constructor(
     settings: Settings,
     { hashes, log }: Pick<System, 'hashes' | 'log'>,
@@ -153,7 +156,7 @@ export class Users {
     };
   }
 
-  /** As it is where nothing but requirepass is said of it. */
+  /** Returns the default user's permissions when only `requirepass` is configured. */
   #plainDefault(): Rights {
     return this.#ruled(newRights(this.#terms), [...everything, ...this.#passwordRules()]);
   }
@@ -175,7 +178,7 @@ export class Users {
     this.set(name, this.#ruled(newRights(this.#terms), rules), rules);
   }
 
-  /** What was not there from the start, as `user` lines of a configuration. */
+  /** The `user` directives for all users, omitting the default user if it is unmodified. */
   get lines(): readonly string[] {
     const plain = new User(defaultName, this.#plainDefault(), this.catalogue);
     return this.all
@@ -183,12 +186,15 @@ export class Users {
       .map(lineOf);
   }
 
-  /** That of the default user, also if it is as from the start. */
+  /** The `user` directive for the default user, even if it is unmodified. */
   get defaultLine(): string {
     return lineOf(this.default);
   }
 
-  /** Takes over what the file says, or throws a RedisError; answers the users that are gone. */
+  /**
+   * Replaces all users with those in the ACL file and returns the removed users. Throws a
+   * RedisError if the file is invalid.
+   */
   load(file: UsersFile): readonly User[] {
     const path = bytesOf(file.path).toString('latin1');
     const { users, faults } = readUsers(file.read().toString('latin1'), path, this.#terms);
@@ -200,7 +206,7 @@ export class Users {
     }
     const gone = this.all.filter((user) => user !== this.default && !users.has(user.name));
     for (const { name } of gone) this.remove(name);
-    // As in Redis, requirepass means nothing beside a file.
+    // As in Redis, requirepass is ignored when an ACL file is used.
     if (!users.has(defaultName)) {
       const rights = this.#ruled(newRights(this.#terms), [...everything, 'nopass']);
       this.set(defaultName, rights);
@@ -214,7 +220,7 @@ export class Users {
     file.write(latin1(lines.join('')));
   }
 
-  /** In the order of their names. */
+  /** All users, sorted by name. */
   get all(): readonly User[] {
     return [...this.#byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -223,7 +229,9 @@ export class Users {
     return this.#byName.get(name);
   }
 
-  /** The rights that the user has after these rules; a new one begins without any. */
+  /**
+   * Computes the permissions that the user would have after `rules`. A new user starts with none.
+   */
   ruled(name: string, rules: readonly string[], onError: OnRuleError): Rights {
     const terms = this.#terms;
     return applyRules(this.find(name)?.rights ?? newRights(terms), rules, terms, onError);
@@ -257,7 +265,7 @@ export class Users {
     return user;
   }
 
-  /** Undefined: there is no such user, it is off, or the password is wrong. */
+  /** Returns undefined if the user does not exist or is disabled, or the password is wrong. */
   authenticate(name: string, password: Buffer): User | undefined {
     const user = this.find(name);
     const given = Buffer.from(this.#hashes.sha256(password).toString('hex'));
@@ -267,7 +275,7 @@ export class Users {
     return nopass || right.length > 0 ? user : undefined;
   }
 
-  /** The user of another node, whose scripts run here, by its `permissions`. */
+  /** Reconstructs a peer's user from its serialized `permissions`, to run its forwarded scripts. */
   visitor(permissions: string): User {
     if (this.#visitor?.permissions === permissions) return this.#visitor.user;
     const [name = '', ...words] = permissions.split(' ');
@@ -276,7 +284,7 @@ export class Users {
     return this.#visitor.user;
   }
 
-  /** A connection that is new, or begins anew. */
+  /** Assigns the default user to a new or reset connection. */
   welcome(session: Login): void {
     session.user = this.default;
     session.authenticated = this.default.isOpen;

@@ -1,10 +1,11 @@
 /**
- * The keys that a connection has written, for WAIT, which answers how many members hold the key
- * that the fewest hold. A key that all members hold is forgotten. The number of keys is limited;
- * further ones may lie in any slot, so WAIT then asks about all slots, until each was seen at all
- * its owners. The answer is always a lower bound.
+ * Tracks the keys that a connection has written, so that WAIT can report the lowest replica count
+ * among them. A key is dropped once all of its owners hold it. The number of tracked keys is
+ * limited. Keys beyond the limit could be in any slot, so WAIT then polls every slot until all its
+ * owners have confirmed it. The result is always a lower bound.
  *
- * Every connection that writes has one, so it is kept small: a key is one string.
+ * Every writing connection has an instance, so each key is stored as a single string to save
+ * memory.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -13,28 +14,29 @@ import type { Coordinator } from '../../replication/coordinator/common/coordinat
 import type { Key } from '../../replication/transactions/unit.ts';
 
 export const writtenKeysMax = 1000;
-/** For more keys their slots are asked about first: that takes two messages to each member. */
+/** Above this many keys, their slots are polled first, which takes only two messages per member. */
 const askedSinglyMax = 32;
 const writtenBytesMax = 256 * 1024;
 
 export class WrittenKeys {
-  /** By place: how many members were seen to hold the key since it was last written. */
+  /** Maps `db:key` to the number of replicas known to hold the key's latest write. */
   readonly #holders = new Map<string, number>();
   #bytes = 0;
-  /** The lowest W of keys that there was no room for. */
+  /** The lowest W among the writes that exceeded the tracking limit. */
   #wOfOthers = Number.POSITIVE_INFINITY;
-  /** With such keys: how many members were seen to hold each slot since the last write. */
+  /** After an overflow, the number of replicas confirmed for each slot since the last write. */
   #holdersOfSlots: Uint8Array | undefined;
   /** The lowest W of all writes. */
   #leastW = Number.POSITIVE_INFINITY;
-  /** Counts writes: an answer from before a write says nothing about it. */
+  /** Write counter, used to discard the results of polls that started before a later write. */
   #writes = 0;
 
-  /** A write of the key begins, which will wait for `w` copies. The key is borrowed. */
+  /** Records the start of a write with write quorum `w`. The key buffer is borrowed. */
   note(db: number, key: Buffer, w: number): void {
     this.#leastW = Math.min(this.#leastW, w);
     this.#holdersOfSlots = undefined;
-    // The slots stand for this key too, and connections that write so many seldom use WAIT.
+    // Slot polling already covers this key, and connections that write this many keys rarely use
+    // WAIT.
     if (w >= this.#wOfOthers) return;
     const text = `${db}:${mapKey(key)}`;
     this.#writes += 1;
@@ -45,7 +47,7 @@ export class WrittenKeys {
     } else this.#wOfOthers = w;
   }
 
-  /** The fewest members that were seen to hold a key, out of `membersCount`. */
+  /** Returns the lowest confirmed replica count of any written key, at most `membersCount`. */
   fewestHolders(membersCount: number): number {
     let fewest = membersCount;
     for (const count of this.#holdersOfSlots ?? [this.#wOfOthers]) fewest = Math.min(fewest, count);
@@ -53,7 +55,7 @@ export class WrittenKeys {
     return fewest;
   }
 
-  /** Asks for the keys and slots that fewer than `enough` were seen to hold. */
+  /** Polls the keys and slots that have fewer than `required` confirmed replicas. */
   async ask(coordinator: Coordinator, enough: number, membersCount: number): Promise<void> {
     const open = (): string[] =>
       [...this.#holders].filter(([, count]) => count < enough).map(([text]) => text);
@@ -120,7 +122,7 @@ function keyIn(text: string): Key {
   return { db: Number(text.slice(0, dbEnd)), key: fromMapKey(text.slice(dbEnd + 1)) };
 }
 
-/** If no member can be asked, one holder is all that is certain. */
+/** Counts the replicas that hold a key. If the query fails, only one copy can be assumed. */
 async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
   const { db, key } = keyIn(text);
   try {

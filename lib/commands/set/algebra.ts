@@ -1,4 +1,4 @@
-/** What several sets have together: intersections, unions and differences, answered or stored. */
+/** Set intersection, union and difference: SINTER, SUNION, SDIFF and their variants. */
 
 import { RedisError } from '../../base/errors.ts';
 import { hashable } from '../../base/hashable.ts';
@@ -16,7 +16,7 @@ import { inOrder } from './members.ts';
 
 type Operation = (sets: readonly Members[]) => Iterable<Element>;
 
-/** The members of the smallest set that are in all others. */
+/** Iterates over the smallest set and yields the members that all other sets contain. */
 function* intersection(sets: readonly Members[]): Iterable<Element> {
   const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
   for (const member of smallest ?? []) {
@@ -71,7 +71,7 @@ function stores(algebra: Algebra): Handler {
   );
 }
 
-/** `SINTERCARD numkeys key [key ...] [LIMIT limit]`; a limit of 0 is none. */
+/** Parses `SINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
 function counted(args: readonly Buffer[]): { keys: readonly Buffer[]; limit: number } {
   const most = Number.MAX_SAFE_INTEGER;
   const noKeys = 'ERR numkeys should be greater than 0';

@@ -1,4 +1,4 @@
-/** Sets: the members of a key are the names of its elements, which have no values. */
+/** Set commands. Each member is stored as the name of a collection element with an empty value. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
@@ -29,8 +29,8 @@ import { isSorted, membersOf } from './members.ts';
 const notPositive = 'ERR value is out of range, must be positive';
 
 /**
- * False: it was there already. Over a ring it is added all the same: a removal on the other side of
- * a split that has not seen this must not take it away.
+ * Adds a member and returns true if it is new. In a ring an existing member is written again, so
+ * that this add wins over a concurrent removal on the other side of a network partition.
  */
 function add(set: KeyElements, member: string, { ports }: Call): boolean {
   const isNew = !set.has(member);
@@ -82,7 +82,10 @@ const srandmember: OnElements = (set, call, args) => {
   return bulksOfNames(isAll ? membersOf(set) : pick(picking));
 };
 
-/** A missing source is all that counts; else both keys have to be sets. */
+/**
+ * Returns 0 for a missing source without checking the destination. Otherwise both keys must be
+ * sets.
+ */
 const smove: Handler = (call, args) => {
   const [source, target] = [argument(args, 1), argument(args, 2)];
   const member = mapKey(argument(args, 3));

@@ -1,14 +1,16 @@
 /**
- * `rename-command`: other names for commands, or none at all. The text of the directive is pairs of
- * words, `flushall "" config admin-config`; two quotes stand for no name.
+ * Parses `rename-command`, which renames or disables commands. The directive's value is a list of
+ * pairs, such as `flushall "" config admin-config`, where `""` disables the command.
  */
 import { bytesOf } from '../../base/byte-text.ts';
 
 export const noName = '""';
 
-/** What clients call a command, by its name; empty: they cannot. */
+/**
+ * Maps original command names to their new names. An empty name means that the command is disabled.
+ */
 export function renamesIn(text: string): ReadonlyMap<string, string> {
-  // Requests are matched byte by byte, so names have one character for each byte.
+  // Requests are matched byte by byte, so decode the names as latin1.
   const words = bytesOf(text).toString('latin1').split(' ');
   const renames = new Map<string, string>();
   for (let at = 0; at + 1 < words.length; at += 2) {

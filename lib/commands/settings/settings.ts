@@ -1,31 +1,31 @@
-/** The configuration as commands see it. */
+/** The command layer's interface to the configuration. */
 
-/** The directives in force; CONFIG GET and SET. */
+/** The current directive values, as read by CONFIG GET and changed by CONFIG SET. */
 export interface Settings {
-  /** Current value as text, as CONFIG GET shows it; asserts that the name is known. */
+  /** Returns the value as CONFIG GET shows it. The directive must exist. */
   text(name: string): string;
   /** The value of a numeric, size or yes/no (1/0) directive. */
   number(name: string): number;
-  /** Every (name, value); CONFIG GET picks by glob pattern. */
+  /** Returns all name-value pairs, which CONFIG GET filters by pattern. */
   all(): readonly (readonly [string, string])[];
-  /** All or nothing; throws a RedisError with Redis' text. */
+  /** Applies all pairs or none. Throws a RedisError with the same text as Redis. */
   set(pairs: readonly (readonly [string, string])[]): void;
   onChange(name: string, listener: () => void): void;
   /**
-   * Makes the configuration file say what is in force, with a `user` line for each of these; throws
-   * a RedisError.
+   * Writes the current settings to the configuration file, with a `user` line for each of `users`.
+   * Throws a RedisError on failure.
    */
   rewrite(users: readonly string[], defaultUser: string): void;
 }
 
-/** Whether the node shows itself as a Redis Cluster. */
+/** True if the node presents itself to clients as part of a Redis Cluster. */
 export function isCluster({ settings }: { readonly settings: Settings }): boolean {
   return settings.number('cluster-enabled') === 1;
 }
 
 // Reads `client-output-buffer-limit` for one class of clients.
 
-/** Limits on the bytes that wait for a client. Infinity means no limit. */
+/** Limits on a client's output buffer. Infinity means no limit. */
 export interface OutputLimit {
   readonly hardBytes: number;
   readonly softBytes: number;

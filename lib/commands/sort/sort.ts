@@ -1,6 +1,6 @@
 /**
- * SORT and SORT_RO: the elements of a list, set or sorted set, in the order of themselves or of
- * what other keys say of them.
+ * SORT and SORT_RO sort the elements of a list, set or sorted set, either by their own value or by
+ * weights stored in other keys.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { collatorOf } from '../../base/collation.ts';
@@ -27,9 +27,9 @@ interface Request {
   readonly isDescending: boolean;
   readonly isAlphabetic: boolean;
   readonly from: number;
-  /** Below 0: all. */
+  /** Negative means no limit. */
   readonly count: number;
-  /** `none`: the order in which they lie. */
+  /** The BY pattern. `none` skips sorting and keeps the stored order. */
   readonly by: Pattern | 'none' | undefined;
   readonly gets: readonly Pattern[];
   readonly storeAt: Buffer | undefined;
@@ -62,19 +62,19 @@ function requestOf(call: Call, args: readonly Buffer[], mayStore: boolean): Requ
   return { isDescending, isAlphabetic, from, count, by, gets, storeAt };
 }
 
-/** The other keys may be anywhere. */
+/** Cluster mode rejects BY and GET patterns, because the keys that they name may be in any slot. */
 function refuseInCluster({ ports }: Call, option: string): void {
   if (isCluster(ports))
     throw new RedisError(`ERR ${option} option of SORT denied in Cluster mode.`);
 }
 
-/** The types that have an order of their own: which, and what an element stands for. */
+/** For each ordered type, the index that defines its order and how to extract an element's item. */
 const sequences = {
   list: { order: 'name', itemOf: ({ value }: Element) => value },
   sortedSet: { order: 'value', itemOf: ({ name }: Element) => name },
 } as const;
 
-/** What is sorted, in the order in which it lies. */
+/** Returns the items to sort, in stored order. */
 function itemsOf(call: Call, elements: KeyElements | undefined): readonly string[] {
   if (elements === undefined) return [];
   if (elements.kind === 'set') return membersOf(elements).map(({ name }) => name);
@@ -83,7 +83,10 @@ function itemsOf(call: Call, elements: KeyElements | undefined): readonly string
   return mapPaced(call, elements.ranked(order).range(), itemOf);
 }
 
-/** What the answer is made of. Of what stays in its order, no more than that is read. */
+/**
+ * Returns the items after sorting and LIMIT. If a list or sorted set needs no sorting, only the
+ * requested range is read.
+ */
 function chosen(call: Call, request: Request, elements?: KeyElements): readonly string[] {
   if (request.by !== 'none' || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet')) {
     const items = ordered(call, request, elements);
@@ -120,7 +123,7 @@ function ordered(
   const items = itemsOf(call, elements);
   const { by, isDescending, isAlphabetic } = request;
   if (by === 'none') {
-    // Sets have no order of their own, and scripts and stored lists need one.
+    // Sets are unordered, but scripts and STORE need a deterministic result.
     const needsOrder = request.storeAt !== undefined || call.session.source === 'lua';
     return needsOrder ? directed(sortedPaced(call, items, compare), request) : items;
   }
@@ -151,7 +154,7 @@ function directed(items: readonly string[], { isDescending }: Request): readonly
   return isDescending ? items.toReversed() : items;
 }
 
-/** What is missing, or empty, counts as 0. */
+/** Parses a numeric weight. A missing or empty weight counts as 0. */
 function scoreOf(text: string | undefined): number {
   return text === undefined || text === ''
     ? 0
@@ -162,7 +165,7 @@ function compare<T extends string | number>(a: T, b: T): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** What is missing comes first. */
+/** Missing weights sort first. */
 function compareWeights(
   a: string | undefined,
   b: string | undefined,
@@ -173,7 +176,7 @@ function compareWeights(
   return collator?.compare(a, b) || compare(a, b);
 }
 
-/** The first place that LIMIT takes of so many, and the one behind the last. */
+/** Returns the half-open index range that LIMIT selects from `length` items. */
 function limits({ from, count }: Request, length: number): readonly [number, number] {
   const first = Math.min(Math.max(from, 0), length);
   return [first, count < 0 ? length : Math.min(first + count, length)];
@@ -196,7 +199,7 @@ function outputOf(
   return items.flatMap((item) => getters.map((get) => (get === undefined ? item : get(item))));
 }
 
-/** Longer values are copied once, however many equal items name them. */
+/** Values of at least this length are cached, so that duplicate items share one copy. */
 const sharedCharsMin = 1000;
 
 function valuesBy(call: Call, pattern: Pattern): (item: string) => string | undefined {
@@ -208,7 +211,7 @@ function valuesBy(call: Call, pattern: Pattern): (item: string) => string | unde
   };
 }
 
-/** The keys that these patterns name for the elements are loaded together. */
+/** Loads all keys that the patterns refer to in a single batch. */
 function need(
   { unit, session }: Call,
   patterns: readonly Pattern[],
@@ -218,7 +221,7 @@ function need(
   unit?.need(session.db, names.map(fromMapKey));
 }
 
-/** The string, or the field of a hash, that the pattern names for an element. */
+/** Returns the string or hash field that the pattern refers to for `element`. */
 function valueAt(call: Call, pattern: Pattern, element: string): string | undefined {
   const { unit, session } = call;
   const name = keyFor(pattern, element);
@@ -248,15 +251,15 @@ const onKey = { group: 'generic', keys: firstArgument } as const;
 const syntax =
   'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 
-// Keys that SORT finds by its elements: `weight_*`, `user_*->age`, or `#` for the element.
+// A BY or GET pattern: `weight_*`, `user_*->age`, or `#` for the element itself.
 
 interface Pattern {
   readonly text: string;
-  /** undefined: the whole key is meant. */
+  /** The hash field after `->`, or undefined if the pattern refers to a string key. */
   readonly field: string | undefined;
 }
 
-/** Patterns and elements are bytes as text (`mapKey`). */
+/** Patterns and elements are binary strings (see `mapKey`). */
 function patternOf(text: string): Pattern {
   const star = text.indexOf('*');
   const arrow = star < 0 ? -1 : text.indexOf('->', star + 1);
@@ -266,7 +269,7 @@ function patternOf(text: string): Pattern {
     : { text, field: undefined };
 }
 
-/** undefined: the pattern has no place for an element, and names nothing. */
+/** Substitutes the element for `*`. Returns undefined if the pattern has no `*`. */
 function keyFor({ text }: Pattern, element: string): string | undefined {
   const star = text.indexOf('*');
   return star < 0 ? undefined : text.slice(0, star) + element + text.slice(star + 1);

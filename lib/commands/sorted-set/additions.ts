@@ -1,4 +1,4 @@
-/** ZADD and ZINCRBY: members get scores, under conditions. */
+/** ZADD and ZINCRBY, including the conditional flags NX, XX, GT and LT. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
@@ -24,7 +24,7 @@ interface Request {
 
 const notANumber = 'ERR resulting score is not a number (NaN)';
 
-/** `key [flag ...] score member [score member ...]` */
+/** Parses `key [flag ...] score member [score member ...]`. */
 function readRequest(args: readonly Buffer[]): Request {
   const [flags, first] = leadingFlags(args, 2, flagNames);
   const count = args.length - first;
@@ -50,7 +50,7 @@ function checkFlags(flags: Flags, pairs: number): void {
   }
 }
 
-/** The new score of a member; undefined: the flags do not let it change. */
+/** Returns the member's new score, or undefined if the flags prevent the update. */
 function scoreAfter(before: number | undefined, given: number, flags: Flags): number | undefined {
   if (before === undefined) return flags.has('xx') ? undefined : given;
   if (flags.has('nx')) return undefined;
@@ -70,7 +70,7 @@ function add(members: KeyElements, call: Call, key: Buffer, request: Request): R
     const before = value === undefined ? undefined : scoreOfValue(value);
     latest = scoreAfter(before, given, flags);
     if (latest === undefined) continue;
-    // Over a ring the same score is written again: a removal that has not seen this must not win.
+    // In a ring, write even an unchanged score, so that this ZADD wins over a concurrent removal.
     if (latest !== before || call.ports.cluster.severalMembers)
       members.set(name, valueOfScore(latest));
     if (before === undefined) added += 1;
@@ -92,7 +92,7 @@ export const zadd: Handler = (call, args) => {
 
 const increment: Flags = new Set(['incr'] as const);
 
-/** Where the increment belongs, a flag of ZADD counts as one, and nothing is left to add. */
+/** Shares the ZADD parser, so a ZADD flag in place of the increment causes a syntax error. */
 export const zincrby: Handler = (call, args) => {
   const { additions } = readRequest(args);
   const key = argument(args, 1);

@@ -1,6 +1,6 @@
 /**
- * What several sorted sets have together: unions, intersections and differences. Sets take part as
- * if each member had the score 1.
+ * Union, intersection and difference of sorted sets. Plain sets are accepted as inputs, with a
+ * score of 1 for each member.
  */
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -58,7 +58,7 @@ function union(sources: readonly Source[], aggregate: Aggregate): Iterable<Score
   return scores.values();
 }
 
-/** The members of the smallest source that are in all others. */
+/** Iterates over the smallest input and yields the members that all other inputs contain. */
 function* intersection(sources: readonly Source[], aggregate: Aggregate): Iterable<Scored> {
   const [smallest, ...others] = smallestFirst(sources);
   if (smallest === undefined) return;
@@ -72,13 +72,15 @@ function* intersection(sources: readonly Source[], aggregate: Aggregate): Iterab
   }
 }
 
-/** The members of the first source that are in no other. */
+/** Yields the members of the first input that no other input contains. */
 function* difference(sources: readonly Source[]): Iterable<Scored> {
   const left = differenceOfSets(sources.map(({ members }) => members));
   for (const { name, value } of left) yield [name, weighted(value, 1)];
 }
 
-/** Sums depend on the order in which they are made. */
+/**
+ * Sorts the inputs by size. The order matters because floating-point addition is not associative.
+ */
 function smallestFirst(sources: readonly Source[]): readonly Source[] {
   return sources.toSorted((a, b) => a.members.size - b.members.size);
 }
@@ -88,8 +90,9 @@ function weighted(value: string, weight: number): number {
 }
 
 /**
- * A member of a set has no value. An infinite score without weight is no number: 0 where it begins
- * a total, and as Redis has it, in an intersection the whole sum is 0 if it comes later.
+ * Multiplies a score by its weight. Members of plain sets have an empty value and count as 1.
+ * Infinity times 0 is NaN, which counts as 0 in the first term. As in Redis, a NaN in a later term
+ * of an intersection resets the sum to 0.
  */
 function product(value: string, weight: number): number {
   return weight * (value === '' ? 1 : scoreOfValue(value));
@@ -109,13 +112,13 @@ function keysToCombine(args: readonly Buffer[], countAt: number): readonly Buffe
   return countedKeys(args, countAt);
 }
 
-/** Throws if a key holds something else than a set or a sorted set. */
+/** Reads the input keys. Throws WRONGTYPE unless each is a set or a sorted set. */
 function sourcesOf(call: Call, args: readonly Buffer[], countAt: number): readonly Members[] {
   const keys = keysToCombine(args, countAt);
   return keys.map((key) => elementsToRead(call, key, kindOf(call, key)));
 }
 
-/** The same from the owners of each, where no node owns them all. */
+/** Fetches each input from its owners. Used when no single node owns all input keys. */
 function fetched(
   call: Call,
   args: readonly Buffer[],
@@ -126,13 +129,13 @@ function fetched(
 }
 
 function kindOf({ coordinator, session }: Call, key: Buffer): 'set' | 'sortedSet' {
-  // In a unit of work the coordinator answers in the turn.
+  // Inside a transaction, reads return synchronously.
   const shown = coordinator.read(session.db, key, { borrows: true }) as Visible | undefined;
   return isCollection(shown) && shown?.bytes[0] === elementKinds.set ? 'set' : 'sortedSet';
 }
 
 interface Result extends Member {
-  /** As it was made: a stored one is never -0. */
+  /** The score as computed. Unlike a stored score, it can be -0. */
   readonly score: number;
 }
 
@@ -220,7 +223,7 @@ export function combinedStore(name: Algebra): Handler {
   );
 }
 
-/** `numkeys key [key ...] [LIMIT limit]`; a limit of 0 is none. */
+/** `ZINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
 export const zintercard: Handler = together(
   (args) => countedKeys(args, 1),
   (call, args) => countShared(sourcesOf(call, args, 1), args),

@@ -1,4 +1,4 @@
-/** The blocking commands on sorted sets: they wait until a sorted set has a member. */
+/** Blocking sorted set commands, which wait until a sorted set has a member. */
 import { nullArray } from '../../redis/resp/reply.ts';
 import { popsFromCountedKeys, popsFromKeys } from '../collections/blocking.ts';
 import { checked } from '../collections/elements.ts';
@@ -8,7 +8,7 @@ import { allButLast } from '../metadata/command-metadata.ts';
 import { type PopEnd, popEnds, popFirst, popFrom } from './pops.ts';
 import { memberWithScore } from './replies.ts';
 
-/** Clients that wait for elements of another kind stand in another line. */
+/** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
 const line = 'sorted set';
 
 /** BZPOPMIN and BZPOPMAX. */
@@ -38,7 +38,7 @@ export const blockingSortedSetCommands: readonly Command[] = [
     flags,
     keys: allButLast,
     since: '5.0.0',
-    summary: 'Remove and get the member with the lowest score, or wait until there is one',
+    summary: 'Remove and get the member with the lowest score, or block until one is available',
     syntax: 'key [key ...] timeout',
     handler: popAnd('min'),
   },
@@ -49,7 +49,7 @@ export const blockingSortedSetCommands: readonly Command[] = [
     flags,
     keys: allButLast,
     since: '5.0.0',
-    summary: 'Remove and get the member with the highest score, or wait until there is one',
+    summary: 'Remove and get the member with the highest score, or block until one is available',
     syntax: 'key [key ...] timeout',
     handler: popAnd('max'),
   },
@@ -60,7 +60,7 @@ export const blockingSortedSetCommands: readonly Command[] = [
     flags: ['write', 'blocking', 'movablekeys'],
     keyCountAt: 2,
     since: '7.0.0',
-    summary: 'Remove and get members of the first sorted set that has some, or wait until one has',
+    summary: 'Pop members from the first non-empty sorted set, or block until one is available',
     syntax: 'timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     handler: bzmpop,
   },

@@ -1,6 +1,6 @@
 /**
- * Which members a range names, as ranks. Every form (ranks, scores, names) is read from its two
- * arguments once, and then found in any sorted set with two searches.
+ * Converts sorted set ranges (by rank, score or lexicographic order) to ranks. A range is parsed
+ * once from its two arguments and can then be resolved against any sorted set with two searches.
  */
 import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
@@ -10,13 +10,13 @@ import type { Ranked } from '../../model/collections/ranked.ts';
 import { valueOfScore } from '../../model/collections/scores.ts';
 import { clampedInteger } from '../protocol/arguments.ts';
 
-/** From one rank up to, not including, another; empty if that is not higher. */
+/** The half-open range of ranks [from, to). It is empty if `to` <= `from`. */
 export type Span = readonly [from: number, to: number];
 export type Range = (ranked: Ranked) => Span;
 
 export type RangeKind = 'rank' | 'score' | 'lex';
 
-/** `isReverse`: ranks are counted from the highest score down. The lower bound is always first. */
+/** The lower bound is always passed first. With `isReverse`, ranks count from the highest score. */
 export const rangeKinds: {
   readonly [kind in RangeKind]: (least: Buffer, most: Buffer, isReverse?: boolean) => Range;
 } = { rank: rankRange, score: scoreRange, lex: lexRange };
@@ -37,10 +37,13 @@ function scoreRange(least: Buffer, most: Buffer): Range {
   return (ranked) => [ranked.rankOf(from), ranked.rankOf(to)];
 }
 
-/** Sorts behind every name, whose characters are bytes. */
+/** Sorts after every member name, because names contain only characters up to 0xff. */
 const behindNames = '\u0100';
 
-/** A place beside the members with this score; `(` says at which side of them. */
+/**
+ * Returns a search key just before or after all members with this score, depending on whether the
+ * bound is exclusive (`(`).
+ */
 function scoreEdge(bound: Buffer, exclusiveSide: 'before' | 'behind'): Element {
   const isExclusive = bound[0] === openBracket;
   const score = boundScore(mapKey(isExclusive ? bound.subarray(1) : bound));
@@ -50,7 +53,10 @@ function scoreEdge(bound: Buffer, exclusiveSide: 'before' | 'behind'): Element {
 
 const openBracket = 0x28;
 
-/** As strtod reads it: space may stand before it, nothing is 0, what is too large is infinite. */
+/**
+ * Parses like strtod: leading whitespace is skipped, an empty string is 0, and overflow gives
+ * infinity.
+ */
 function boundScore(text: string): number {
   const score = text === '' ? 0 : parseDouble(text.replace(/^[ \t-\r]+/, ''));
   if (score === undefined || Number.isNaN(score)) {
@@ -59,12 +65,12 @@ function boundScore(text: string): number {
   return score;
 }
 
-/** Up to so many members Redis keeps in a list, which it walks from one end. */
+/** Redis stores up to this many members in a listpack, which it scans linearly. */
 const walkedMax = 128;
 
 /**
- * For members that all have the same score, and so the order of their names. What others answer is
- * not defined, but a few of them are walked here as they are by Redis.
+ * Parses a lexicographic range, which assumes that all members have the same score. With mixed
+ * scores the result is unspecified, but small sets are scanned linearly to match Redis.
  */
 function lexRange(least: Buffer, most: Buffer, isReverse = false): Range {
   const from = lexEdge(mapKey(least), '(');
@@ -78,7 +84,10 @@ function lexRange(least: Buffer, most: Buffer, isReverse = false): Range {
   };
 }
 
-/** From the first name inside to the last before one that is not; none if an end is outside. */
+/**
+ * Returns the first contiguous run of names within the bounds. The range is empty if the last name
+ * is below the minimum or the first is above the maximum.
+ */
 function walkedRange(ranked: Ranked, from: LexEdge, to: LexEdge, isReverse: boolean): Span {
   const names = Array.from(ranked.range(), ({ name }) => name);
   const isAbove = (name = ''): boolean => isBehind(name, from);
@@ -99,7 +108,10 @@ function isBehind(name: string, edge: LexEdge): boolean {
   return typeof edge === 'string' ? edge === '-' : name >= edge.name;
 }
 
-/** The name before which the edge lies; with `sign` it lies behind the name that is given. */
+/**
+ * Parses a lexicographic bound into the smallest name after the boundary. If the bound starts with
+ * `afterSign`, the boundary lies just after the given name.
+ */
 function lexEdge(bound: string, signBehind: '(' | '['): LexEdge {
   if (bound === '-' || bound === '+') return bound;
   const sign = bound[0];

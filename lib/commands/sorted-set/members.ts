@@ -1,4 +1,4 @@
-/** Commands on single members, random ones, and ZSCAN. */
+/** ZREM, ZSCORE, ZMSCORE, ZRANK, ZRANDMEMBER and ZSCAN. */
 import { mapKey } from '../../base/bytes.ts';
 import { doubleText } from '../../base/double-text.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
@@ -10,7 +10,7 @@ import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, clampedInteger } from '../protocol/arguments.ts';
 import { membersReply, scoreReply } from './replies.ts';
 
-/** Up to so many members Redis answers ZSCAN with all of them. */
+/** Redis returns a sorted set of up to this size in a single ZSCAN reply. */
 const shortMembersMax = 128;
 
 export const zrem: OnElements = (members, call, args) => {
@@ -36,7 +36,7 @@ export function zrank(isReverse: boolean): OnElements {
   };
 }
 
-/** Asked for all members, it shows them from the highest score down, as Redis does. */
+/** If the count covers the whole set, members are returned by descending score, as in Redis. */
 export const zrandmember: OnElements = (members, call, args) => {
   const picking = { call, args, elements: members };
   if (args.length === 2) return bulkOf(pickRepeating(picking, 1)[0]?.name);
@@ -51,7 +51,7 @@ export const zscan: Handler = scans(
   ({ name, value }) => [new Bulk(name), Buffer.from(scannedScore(scoreOfValue(value)))],
 );
 
-/** Large integers have all their digits here, as those of short sorted sets in Redis. */
+/** Formats a ZSCAN score. Large integers have no exponent, matching small sorted sets in Redis. */
 function scannedScore(score: number): string {
   const isInteger = Number.isInteger(score) && Math.abs(score) <= 2 ** 62;
   return isInteger ? BigInt(score).toString() : doubleText(score);

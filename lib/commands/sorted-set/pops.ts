@@ -1,4 +1,6 @@
-/** ZPOPMIN, ZPOPMAX and ZMPOP; the blocking forms wait for what `popFrom` and `popFirst` find. */
+/**
+ * ZPOPMIN, ZPOPMAX and ZMPOP. The blocking variants reuse `popMembers` and `popFromFirstSortedSet`.
+ */
 import { own } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
@@ -15,23 +17,23 @@ import { argument, integerWithin } from '../protocol/arguments.ts';
 import type { Span } from './bounds.ts';
 import { membersReply, memberWithScore } from './replies.ts';
 
-/** The ends of the order that members are taken from. */
+/** The ends of a sorted set from which members can be popped. */
 export const popEnds = ['min', 'max'] as const;
 export type PopEnd = (typeof popEnds)[number];
 
 const popEvents = { min: sortedSetEvent('zpopmin'), max: sortedSetEvent('zpopmax') } as const;
 
-/** See `KeyElements.deleteAll`: a record for each takes seconds from there on. */
+/** Above this many members, deleting them one by one takes seconds. See `KeyElements.deleteAll`. */
 const spareWrites = 50_000;
 
-/** Takes out the members from one rank up to another. */
+/** Removes and returns the members in a range of ranks. */
 export function takeOut(call: Call, members: KeyElements, span: Span): readonly Element[] {
   const taken = slicePaced(call, members.ranked('value'), span);
   members.deleteAll(taken, spareWrites);
   return taken;
 }
 
-/** Takes out so many members, or all there are, from the end on. */
+/** Pops up to `count` members from the given end. */
 export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): readonly Element[] {
   const members = elementsToChange(call, key, 'sortedSet');
   const { size } = members;
@@ -42,7 +44,10 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
   return popped;
 }
 
-/** Pops from the first key that has members: its name, and each member with its score. */
+/**
+ * Pops from the first non-empty sorted set. The reply has its key and the members with their
+ * scores.
+ */
 export function popFirst(call: Call, { keys, end, count }: PopRequest<PopEnd>): Reply {
   for (const key of keys) {
     const popped = popFrom(call, key, end, count);

@@ -1,4 +1,4 @@
-/** ZRANGE and its older forms, ZRANGESTORE, and what counts or removes a range. */
+/** ZRANGE and its legacy variants, ZRANGESTORE, and the commands that count or remove a range. */
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -18,7 +18,9 @@ import { type Range, type RangeKind, rangeKinds } from './bounds.ts';
 import { takeOut } from './pops.ts';
 import { membersReply } from './replies.ts';
 
-/** What the name of a command settles; the rest is left to options. */
+/**
+ * Options implied by the command name, as in ZREVRANGEBYSCORE. Unset ones come from the arguments.
+ */
 interface Form {
   readonly by?: RangeKind;
   readonly isReverse?: boolean;
@@ -28,12 +30,14 @@ interface Query {
   readonly range: Range;
   readonly isReverse: boolean;
   readonly offset: number;
-  /** Negative: all. */
+  /** Negative means no limit. */
   readonly count: number;
   readonly withScores: boolean;
 }
 
-/** `least most [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]` from an argument on. */
+/**
+ * Parses `min max [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`, starting at `from`.
+ */
 function readQuery(args: readonly Buffer[], from: number, form: Form, mayShow = true): Query {
   const options = new Options(args, from + 2);
   let { by, isReverse } = form;

@@ -1,11 +1,11 @@
-/** Members and their scores as Redis shows them. */
+/** Builds Redis replies from sorted set members and scores. */
 import type { Element } from '../../model/collections/ordering.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { mapPaced } from '../collections/pacing.ts';
 import type { Call } from '../core/command.ts';
 
-/** A member; its value is its score. */
+/** A sorted set member. `value` is its encoded score. */
 export type Member = Pick<Element, 'name' | 'value'>;
 
 export function scoreReply(value: string | undefined): Reply {

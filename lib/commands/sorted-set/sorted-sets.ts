@@ -1,6 +1,6 @@
 /**
- * Sorted sets: the members of a key are the names of its elements, and their scores the values
- * (`model/collections/scores.ts`), so that the order of the values is that of the set.
+ * Sorted set commands. Each member is stored as the name of a collection element. The element's
+ * value is the score, encoded so that values sort in score order (`model/collections/scores.ts`).
  */
 
 import { byName, checked, reads, readsByName, writes } from '../collections/elements.ts';
@@ -157,7 +157,7 @@ const rangeCommands: readonly Command[] = [
     name: 'zrangebylex',
     arity: -4,
     since: '2.8.9',
-    summary: 'Get a range of members in a sorted set by name',
+    summary: 'Get a lexicographical range of members in a sorted set',
     syntax: 'key min max [LIMIT offset count]',
     handler: zrange({ by: 'lex', isReverse: false }),
   },
@@ -166,7 +166,7 @@ const rangeCommands: readonly Command[] = [
     name: 'zrevrangebylex',
     arity: -4,
     since: '2.8.9',
-    summary: 'Get a range of members in a sorted set by name, from the highest down',
+    summary: 'Get a lexicographical range of members in a sorted set, in reverse order',
     syntax: 'key max min [LIMIT offset count]',
     handler: zrange({ by: 'lex', isReverse: true }),
   },
@@ -195,7 +195,7 @@ const rangeCommands: readonly Command[] = [
     name: 'zlexcount',
     arity: 4,
     since: '2.8.9',
-    summary: 'Count the members in a sorted set between two names',
+    summary: 'Count the members in a sorted set within a lexicographical range',
     syntax: 'key min max',
     handler: zcount('lex'),
   },
@@ -225,7 +225,7 @@ const rangeCommands: readonly Command[] = [
     arity: 4,
     flags: ['write'],
     since: '2.8.9',
-    summary: 'Remove all members in a sorted set between two names',
+    summary: 'Remove all members in a sorted set within a lexicographical range',
     syntax: 'key min max',
     handler: zremrange('lex'),
   },
@@ -257,7 +257,7 @@ const popCommands: readonly Command[] = [
     keyCountAt: 1,
     flags: ['write', 'movablekeys'],
     since: '7.0.0',
-    summary: 'Remove and return members from the first sorted set that has some',
+    summary: 'Remove and return members from the first non-empty sorted set',
     syntax: 'numkeys key [key ...] <MIN | MAX> [COUNT count]',
     handler: zmpop,
   },

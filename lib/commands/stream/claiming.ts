@@ -13,9 +13,9 @@ import { lowestId, parseId, readId, readStart, type StreamId, shownId } from './
 interface Claim {
   readonly ids: readonly StreamId[];
   readonly deliveredAtMs: number;
-  /** undefined: one more than before. */
+  /** RETRYCOUNT. If undefined, the delivery count is incremented, except with JUSTID. */
   readonly deliveries: number | undefined;
-  /** FORCE: also entries that are pending with no consumer. */
+  /** FORCE: also claim entries that are not pending for any consumer. */
   readonly isForced: boolean;
   readonly onlyIds: boolean;
   readonly lastId: StreamId;
@@ -99,7 +99,7 @@ interface Search {
   readonly onlyIds: boolean;
 }
 
-/** For each entry that XAUTOCLAIM is to find it looks at so many at most. */
+/** XAUTOCLAIM examines at most COUNT times this many pending entries. */
 const looksPerEntry = 10;
 const claimsMax = 2 ** 40;
 
@@ -123,9 +123,9 @@ function readSearch(args: readonly Buffer[]): Search {
 
 interface Found {
   readonly idle: readonly Pending[];
-  /** Pending, and no longer in the stream. */
+  /** IDs that are still pending but have been deleted from the stream. */
   readonly gone: readonly StreamId[];
-  /** Where the next search begins; the lowest id: at the end. */
+  /** Cursor for the next call, or 0-0 if the scan is complete. */
   readonly next: StreamId;
 }
 
@@ -179,7 +179,7 @@ export const claimingCommands: readonly Command[] = [
     ...row,
     name: 'xclaim',
     since: '5.0.0',
-    summary: 'Take over pending entries',
+    summary: 'Transfer pending entries to another consumer',
     syntax:
       'key group consumer min-idle-time id [id ...] [IDLE milliseconds] ' +
       '[TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
@@ -189,7 +189,7 @@ export const claimingCommands: readonly Command[] = [
     ...row,
     name: 'xautoclaim',
     since: '6.2.0',
-    summary: 'Take over entries that have been pending for a time',
+    summary: 'Transfer pending entries that have been idle for a given time to another consumer',
     syntax: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     handler: xautoclaim,
   },

@@ -1,7 +1,6 @@
 /**
- * A group of consumers: each entry is given to one of them, and stays pending until it is
- * acknowledged. The pending entries of a group lie in the order of ids, and so do those of one
- * consumer.
+ * A stream consumer group. Each entry is delivered to one consumer and stays pending until it is
+ * acknowledged. Pending entries are indexed by ID, both per group and per consumer.
  */
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -29,15 +28,21 @@ export interface Consumer {
   readonly seenAtMs: number;
 }
 
-/** A visit so soon after the last one is not noted: it saves busy consumers a write each time. */
+/**
+ * Minimum interval between updates of a consumer's seen time. It saves busy consumers a write per
+ * call.
+ */
 const seenStepMs = 100;
 
-/** undefined: there is no such group. */
+/** Returns undefined if the group does not exist. */
 export function groupOf(stream: Stream, name: string): ConsumerGroup | undefined {
   return stream.elements.has(groupName(name)) ? new ConsumerGroup(stream, name) : undefined;
 }
 
-/** As `groupOf`; that there is none is an error, whose text ends in `where`. */
+/**
+ * Like `findConsumerGroup`, but throws NOGROUP if the group is missing. `suffix` is appended to the
+ * error.
+ */
 export function neededGroup(stream: Stream, key: Buffer, name: string, where = ''): ConsumerGroup {
   const group = groupOf(stream, name);
   if (group !== undefined) return group;
@@ -45,12 +50,12 @@ export function neededGroup(stream: Stream, key: Buffer, name: string, where = '
   throw new RedisError(`NOGROUP No such key '${key}' or consumer group '${shown}'${where}`);
 }
 
-/** The error of XGROUP and XINFO. */
+/** Formats the NOGROUP error of XGROUP and XINFO. */
 export function noGroup(name: string, key: Buffer): string {
   return `NOGROUP No such consumer group '${fromMapKey(name)}' for key name '${key}'`;
 }
 
-/** In the order of their names. */
+/** Returns the stream's groups, sorted by name. */
 export function groupsOf(stream: Stream): readonly ConsumerGroup[] {
   const names = [...stream.beginning('name', groups)].map(({ name }) => restOf(name, groups));
   return names.map((name) => new ConsumerGroup(stream, name));
@@ -69,7 +74,7 @@ export class ConsumerGroup {
     return readGroup(this.#stream.elements.get(groupName(this.name)) ?? '');
   }
 
-  /** The first state makes the group. */
+  /** Setting the state for the first time creates the group. */
   set state(state: GroupState) {
     this.#stream.elements.set(groupName(this.name), groupValue(state));
   }
@@ -78,7 +83,7 @@ export class ConsumerGroup {
     return this.#stream.count('name', consumersOf(this.name));
   }
 
-  /** In the order of their names. */
+  /** The group's consumers, sorted by name. */
   get consumers(): readonly Consumer[] {
     const all = consumersOf(this.name);
     return [...this.#stream.beginning('name', all)].map(({ name, value }) => ({
@@ -91,7 +96,10 @@ export class ConsumerGroup {
     return this.#stream.elements.has(consumersOf(this.name) + name);
   }
 
-  /** Notes that a consumer has come. Returns whether it is new. */
+  /**
+   * Updates the consumer's seen time, creating the consumer if necessary. Returns true if it is
+   * new.
+   */
   see(name: string, nowMs: number): boolean {
     const element = consumersOf(this.name) + name;
     const before = this.#stream.elements.get(element);
@@ -100,7 +108,7 @@ export class ConsumerGroup {
     return before === undefined;
   }
 
-  /** Returns how many entries were pending with it. */
+  /** Deletes the consumer and returns the number of pending entries that it had. */
   removeConsumer(name: string): number {
     const ids = [...this.pendingWith(name)].map(({ id }) => id);
     for (const id of ids) this.acknowledge(id);
@@ -136,7 +144,7 @@ export class ConsumerGroup {
     return value === undefined ? undefined : readPending(value);
   }
 
-  /** Gives the entry to this consumer, whichever had it before. */
+  /** Makes the entry pending for the given consumer, replacing any previous owner. */
   deliver(pending: Pending): void {
     const element = pendingOf(this.name) + pending.id;
     this.#stream.elements.set(element, pendingValue(this.name, pending));
@@ -147,7 +155,9 @@ export class ConsumerGroup {
     return this.#stream.elements.delete(pendingOf(this.name) + id) !== undefined;
   }
 
-  /** Removes the group with all that belongs to it. The stream stays. */
+  /**
+   * Deletes the group with its consumers and pending entries. The stream key continues to exist.
+   */
   destroy(): void {
     const { elements, facts } = this.#stream;
     this.#stream.facts = facts;
@@ -155,7 +165,7 @@ export class ConsumerGroup {
     elements.delete(groupName(this.name));
   }
 
-  /** Removes its consumers and pending entries. */
+  /** Deletes the group's consumers and pending entries. */
   clear(): void {
     const parts = [pendingOf(this.name), consumersOf(this.name)];
     const found = parts.flatMap((part) => [...this.#stream.beginning('name', part)]);

@@ -1,4 +1,4 @@
-/** How entries come to the consumers of a group. */
+/** Delivers stream entries to the consumers of a group. */
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
 import { entryReply } from './on-stream.ts';
@@ -7,17 +7,17 @@ import type { Entry, Stream } from './stream.ts';
 import type { Pending } from './stream-elements.ts';
 import { highestId, idAfter, type StreamId, shownId } from './stream-id.ts';
 
-/** A consumer that asks for entries. */
+/** The consumer on whose behalf entries are read or claimed. */
 export interface Asking {
   readonly stream: Stream;
   readonly group: ConsumerGroup;
   readonly consumer: string;
   readonly nowMs: number;
-  /** Tells of a change by its keyspace event. */
+  /** Emits a keyspace event for the stream. */
   tell(event: string): void;
 }
 
-/** Notes that the consumer has come, which may be the first time. */
+/** Updates the consumer's seen time, and emits a keyspace event if that creates the consumer. */
 export function meet({ group, consumer, nowMs, tell }: Asking): void {
   if (group.see(consumer, nowMs)) tell('xgroup-createconsumer');
 }
@@ -27,7 +27,9 @@ export function entriesBehind(stream: Stream, id: StreamId, countMax: number): r
   return from === undefined ? [] : firstOf(stream.range({ from, to: highestId }), countMax);
 }
 
-/** What no consumer of the group has had. It becomes pending, unless `isSettled` says otherwise. */
+/**
+ * Delivers entries that the group has not received yet. They become pending unless `noAck` is set.
+ */
 export function deliverNew(asking: Asking, countMax: number, isSettled: boolean): readonly Entry[] {
   const { stream, group, consumer, nowMs } = asking;
   const { state } = group;
@@ -41,7 +43,7 @@ export function deliverNew(asking: Asking, countMax: number, isSettled: boolean)
   return found;
 }
 
-/** What the consumer has had behind this id and has not acknowledged: it is delivered once more. */
+/** Redelivers the consumer's pending entries with IDs greater than `afterId`. */
 export function deliverAgain(asking: Asking, behind: StreamId, countMax: number): Reply {
   const { stream, group, consumer, nowMs } = asking;
   meet(asking);
@@ -55,7 +57,7 @@ export function deliverAgain(asking: Asking, behind: StreamId, countMax: number)
   });
 }
 
-/** The first ones, at most `countMax`. */
+/** Returns the first `limit` items, or all of them if there are fewer. */
 export function firstOf<T>(all: Iterable<T>, countMax: number): readonly T[] {
   const found: T[] = [];
   if (countMax > 0) for (const one of all) if (found.push(one) >= countMax) break;

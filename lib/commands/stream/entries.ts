@@ -65,7 +65,7 @@ const xadd = changesStream(readNewEntry, (stream, entry, { call, key, tell }) =>
   const id = chooseId({ last, nowMs, place });
   if (id <= last) throw new RedisError(notAbove);
   stream.add(id, fields);
-  // A group that has read a later entry never gets this one.
+  // A consumer group that has already read a higher ID would never receive this entry.
   if (call.ports.cluster.severalMembers && stream.hasGroups) unitOf(call).mustComeFirst();
   tell('xadd');
   if (trimming !== undefined && trim(stream, trimming, call.ports.settings) > 0) tell('xtrim');
@@ -215,7 +215,7 @@ export const entryCommands: readonly Command[] = [
     arity: -4,
     flags: ['readonly'],
     since: '5.0.0',
-    summary: 'Get the entries of a stream between two ids, from the last on',
+    summary: 'Get the entries of a stream between two ids, in reverse order',
     syntax: 'key end start [COUNT count]',
     handler: xrevrange,
   },

@@ -1,4 +1,4 @@
-/** Groups and what is pending in them: XGROUP, XACK, XPENDING. */
+/** Consumer group commands: XGROUP, XACK and XPENDING. */
 import { fromMapKey } from '../../base/bytes.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
@@ -33,10 +33,10 @@ interface NewState {
   readonly entriesRead: number | undefined;
 }
 
-/** Each option once. */
+/** Argument count of XGROUP CREATE with every option given once. */
 const createArgumentsMax = 8;
 
-/** The options of XGROUP CREATE and SETID. */
+/** Parses the options of XGROUP CREATE and XGROUP SETID. */
 function readNewState(args: readonly Buffer[]): NewState {
   const options = new Options(args, 5);
   const refusal = wrongSubcommand('xgroup', args[1]);
@@ -55,18 +55,18 @@ function readNewState(args: readonly Buffer[]): NewState {
   return { makesStream, entriesRead: entriesRead < 0 ? undefined : entriesRead };
 }
 
-/** An id, or `$` for the last one of the stream. */
+/** Parses an ID, or `$` for the stream's last ID. */
 function positionIn(stream: Stream, id: Buffer): StreamId {
   return isWord(id, '$') ? stream.lastId : readId(id);
 }
 
-/** SETID also takes `-` and `+`: before and behind all entries. */
+/** XGROUP SETID also accepts `-` and `+`, the lowest and highest possible IDs. */
 function anyPositionIn(stream: Stream, id: Buffer): StreamId {
   if (isWord(id, '-')) return lowestId;
   return isWord(id, '+') ? highestId : positionIn(stream, id);
 }
 
-/** The group that an XGROUP subcommand names. */
+/** Returns the group for an XGROUP subcommand. Throws if the stream or the group does not exist. */
 function groupIn(stream: Stream, name: string, { key }: Visit): ConsumerGroup {
   if (!stream.isThere) throw new RedisError(needsKey);
   const group = groupOf(stream, name);
@@ -84,7 +84,8 @@ const create = changesStream(
       throw new RedisError('BUSYGROUP Consumer Group name already exists');
     }
     const group = new ConsumerGroup(stream, name);
-    // Nothing, unless an owner that had not heard of its end went on with a group of this name.
+    // Normally a no-op. Leftovers exist if an owner missed the deletion of an earlier group with
+    // this name and kept using it.
     group.clear();
     group.state = { lastId, entriesRead };
     tell('xgroup-create');
@@ -157,7 +158,7 @@ interface PendingRequest extends IdRange {
   readonly consumer: string | undefined;
 }
 
-/** undefined: an overview is wanted. */
+/** Returns undefined for the summary form of XPENDING. */
 function readPendingRequest(args: readonly Buffer[]): PendingRequest | undefined {
   if (args.length === 3) return undefined;
   if (args.length < 6 || args.length > 9) throw new RedisError(syntaxError);
@@ -195,7 +196,10 @@ const xpending = onStream(
   },
 );
 
-/** How many entries are pending, the first and last of them, and how many each consumer has. */
+/**
+ * Builds the XPENDING summary: the pending count, the lowest and highest ID, and the count per
+ * consumer.
+ */
 function overview(group: ConsumerGroup): Reply {
   const [first] = group.pending();
   const last = group.lastPending;
@@ -239,7 +243,7 @@ const groupSubcommands: readonly Command[] = [
     name: 'delconsumer',
     arity: 5,
     flags: ['write'],
-    summary: 'Delete a consumer with what is pending for it',
+    summary: 'Delete a consumer and its pending entries',
     syntax: 'key group consumer',
     handler: deleteConsumer,
   },
@@ -258,7 +262,7 @@ const groupSubcommands: readonly Command[] = [
     name: 'setid',
     arity: -5,
     flags: ['write'],
-    summary: 'Set the id behind which a group goes on',
+    summary: 'Set the last delivered id of a consumer group',
     syntax: 'key group <id | $> [ENTRIESREAD entries-read]',
     handler: setId,
   },
@@ -281,7 +285,7 @@ export const groupCommands: readonly Command[] = [
     arity: -4,
     flags: ['write', 'fast'],
     keys: firstArgument,
-    summary: 'Acknowledge entries, which are no longer pending then',
+    summary: 'Acknowledge entries, removing them from the pending entries list',
     syntax: 'key group id [id ...]',
     handler: xack,
   },
@@ -291,7 +295,7 @@ export const groupCommands: readonly Command[] = [
     arity: -3,
     flags: ['readonly'],
     keys: firstArgument,
-    summary: 'Get an overview of what is pending in a group, or its entries',
+    summary: 'Get the pending entries of a consumer group, or a summary of them',
     syntax: 'key group [[IDLE min-idle-time] start end count [consumer]]',
     handler: xpending,
   },

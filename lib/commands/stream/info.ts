@@ -1,4 +1,4 @@
-/** XINFO: what is known of a stream, its groups and their consumers. */
+/** XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS. */
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
@@ -17,10 +17,10 @@ import { shownId } from './stream-id.ts';
 type Fields = readonly (readonly [string, Reply])[];
 
 const usualCount = 10;
-/** Redis keeps a hundred short entries in a node of its tree. */
+/** Used to emulate the radix tree statistics: Redis stores 100 small entries per node. */
 const entriesPerNode = 100;
 
-/** How many entries of each kind XINFO STREAM FULL shows; undefined: only an overview is wanted. */
+/** Returns the COUNT of XINFO STREAM FULL, or undefined if FULL is not given. */
 function readDetail(args: readonly Buffer[]): number | undefined {
   if (args.length === 3) return undefined;
   const options = new Options(args, 3);
@@ -191,7 +191,7 @@ export const infoCommands: readonly Command[] = [
         ...row,
         name: 'stream',
         arity: -3,
-        summary: 'Get what is known of a stream',
+        summary: 'Get information about a stream',
         syntax: 'key [FULL [COUNT count]]',
         handler: streamInfo,
       },

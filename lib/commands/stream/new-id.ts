@@ -1,10 +1,10 @@
 /**
- * The id of a new entry, as XADD is asked for it: `*` for the time, `ms-*` for the next one in that
- * millisecond, or the id itself.
+ * Generates the ID of a new entry from the XADD argument: `*` uses the current time, `ms-*` uses
+ * the next sequence number in that millisecond, and anything else is an explicit ID.
  *
- * Two nodes that both coordinate a stream, on two sides of a split, must never make the same id, or
- * one entry would replace the other. So the sequence numbers that a node gives out in a new
- * millisecond begin at 0 only at the first owner of the key, and far apart at those that stand in.
+ * During a network partition two nodes may coordinate the same stream. If they generated the same
+ * ID, one entry would overwrite the other. Sequence numbers in a new millisecond therefore start at
+ * 0 only on the preferred coordinator, and at widely spaced offsets on the other owners.
  */
 import { idAfter, idOf, partsOf, readId, type StreamId } from './stream-id.ts';
 
@@ -12,11 +12,14 @@ export interface IdSource {
   /** The last id of the stream. */
   readonly last: StreamId;
   readonly nowMs: number;
-  /** The place of this node among the owners of the key. */
+  /** This node's index in the key's preference list. */
   readonly place: number;
 }
 
-/** An id that is not above the last one is none: what the client asked for is not to be had. */
+/**
+ * Generates an entry ID. A result that is not greater than the last ID means that the requested ID
+ * is unavailable.
+ */
 export type ChoosesId = (source: IdSource) => StreamId;
 
 const sequencesOfPlace = 2n ** 40n;

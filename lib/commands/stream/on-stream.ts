@@ -1,6 +1,6 @@
 /**
- * How commands on one stream run. Their arguments are read before the key is looked at, so a
- * mistake in them is told whatever the key holds, as in Redis.
+ * Handler wrappers for single-stream commands. As in Redis, arguments are parsed before the key is
+ * read, so an argument error is reported regardless of the key's type.
  */
 import { mapKey } from '../../base/bytes.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -12,18 +12,18 @@ import { argument } from '../protocol/arguments.ts';
 import { type Entry, Stream } from './stream.ts';
 import { readId, type StreamId, shownId } from './stream-id.ts';
 
-/** A command in the hands of one stream. */
+/** The context of a command that operates on one stream. */
 export interface Visit {
   readonly call: Call;
   readonly key: Buffer;
-  /** Tells of a change by its keyspace event. */
+  /** Emits a keyspace event for the stream. */
   tell(event: string): void;
 }
 
 type Reads<T> = (args: readonly Buffer[]) => T;
 type Runs<T> = (stream: Stream, request: T, visit: Visit) => Reply;
 
-/** `keyAt`: which argument is the key. */
+/** Creates the handler of a read-only stream command. `keyAt` is the index of the key argument. */
 export function onStream<T>(read: Reads<T>, run: Runs<T>, keyAt = 1): Handler {
   return together(
     (args) => args.slice(keyAt, keyAt + 1),
@@ -37,7 +37,7 @@ export function onStream<T>(read: Reads<T>, run: Runs<T>, keyAt = 1): Handler {
   );
 }
 
-/** As `onStream`, for a command that may change the stream. */
+/** Like `streamReadHandler`, for a command that may modify the stream. */
 export function changesStream<T>(read: Reads<T>, run: Runs<T>, keyAt = 1): Handler {
   return together(
     (args) => args.slice(keyAt, keyAt + 1),
@@ -51,7 +51,7 @@ export function changesStream<T>(read: Reads<T>, run: Runs<T>, keyAt = 1): Handl
   );
 }
 
-/** Throws if the key holds something else. */
+/** Throws WRONGTYPE if the key is not a stream. */
 export function streamAt(call: Call, key: Buffer): Stream {
   return new Stream(elementsAt(call, key, 'stream'));
 }
@@ -60,7 +60,7 @@ export function visitOf(call: Call, key: Buffer, { elements }: Stream): Visit {
   return { call, key, tell: (event) => changed(call, key, streamEvent(event), elements) };
 }
 
-/** The argument as the name of a group or a consumer. */
+/** Returns an argument as a group or consumer name. */
 export function nameAt(args: readonly Buffer[], at: number): string {
   return mapKey(argument(args, at));
 }
@@ -69,7 +69,7 @@ export function entryReply({ id, fields }: Entry): Reply {
   return [shownId(id), fields];
 }
 
-/** For commands that look at the key before their arguments. */
+/** A no-op parser, for commands that check the key before parsing their arguments. */
 export const asTheyAre: Reads<readonly Buffer[]> = (args) => args;
 
 export function readIds(args: readonly Buffer[], from: number): readonly StreamId[] {

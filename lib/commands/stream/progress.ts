@@ -1,13 +1,12 @@
 /**
- * How far a group has come in its stream. Entries have no numbers, so the count of those that a
- * group has read is carried on while nothing was deleted ahead of it, and found again where a
- * position is certain: at the ends of the stream. The rules are those of Redis, so that lag and
- * entries-read are its own.
+ * Computes a consumer group's `entries-read` and `lag` by the same rules as Redis. Entries are not
+ * numbered, so the read counter can be incremented only while no entry ahead of the group has been
+ * deleted. Otherwise it can be recovered only at either end of the stream.
  */
 import type { GroupState } from './stream-elements.ts';
 import { lowestId, type StreamId } from './stream-id.ts';
 
-/** The facts about a stream that say where an id stands in it. */
+/** The stream statistics needed to derive an entry's logical position from its ID. */
 export interface Extent {
   readonly length: number;
   readonly entriesAdded: number;
@@ -16,13 +15,16 @@ export interface Extent {
   readonly maxDeletedId: StreamId;
 }
 
-/** The state of a group that has been given the entry after those it had. */
+/** Returns the group's state after its next entry, `id`, has been delivered. */
 export function advanced(stream: Extent, { entriesRead }: GroupState, id: StreamId): GroupState {
   const counts = entriesRead !== undefined && !hasGapsFrom(stream, id);
   return { lastId: id, entriesRead: counts ? entriesRead + 1 : entriesUpTo(stream, id) };
 }
 
-/** How many entries the group has not been given; undefined: it cannot be told. */
+/**
+ * Returns the number of entries not yet delivered to the group, or undefined if it cannot be
+ * determined.
+ */
 export function lagOf(stream: Extent, { lastId, entriesRead }: GroupState): number | undefined {
   if (stream.entriesAdded === 0) return 0;
   const counts = entriesRead !== undefined && !hasGapsFrom(stream, lastId);
@@ -30,7 +32,9 @@ export function lagOf(stream: Extent, { lastId, entriesRead }: GroupState): numb
   return read === undefined ? undefined : stream.entriesAdded - read;
 }
 
-/** How many entries were ever added up to this id; undefined: it cannot be told. */
+/**
+ * Returns how many entries were ever added up to `id`, or undefined if that cannot be determined.
+ */
 function entriesUpTo(stream: Extent, id: StreamId): number | undefined {
   const { length, entriesAdded, firstId, lastId } = stream;
   if (entriesAdded === 0) return 0;
@@ -40,7 +44,10 @@ function entriesUpTo(stream: Extent, id: StreamId): number | undefined {
   return entriesAdded - length + (id === firstId ? 1 : 0);
 }
 
-/** Whether an entry was deleted at this id or behind it, and behind the first that is there. */
+/**
+ * True if an entry at or after `id` was deleted. Deletions before the first remaining entry do not
+ * count.
+ */
 function hasGapsFrom({ length, firstId, maxDeletedId }: Extent, id: StreamId): boolean {
   return length > 0 && maxDeletedId !== lowestId && firstId <= maxDeletedId && id <= maxDeletedId;
 }

@@ -1,6 +1,6 @@
 /**
- * XREAD and XREADGROUP: what is new in several streams, or what a consumer has not acknowledged.
- * With BLOCK a client waits until there is something (`blocking.ts`).
+ * XREAD and XREADGROUP read new entries from one or more streams, or a consumer's pending entries.
+ * With BLOCK, the client waits until entries are available (`blocking.ts`).
  */
 
 import { mapKey, own } from '../../base/bytes.ts';
@@ -25,24 +25,27 @@ import { highestId, readId, type StreamId } from './stream-id.ts';
 interface Reader {
   readonly group: string;
   readonly consumer: string;
-  /** NOACK: what it is given does not become pending. */
+  /** NOACK: delivered entries are not added to the pending entries list. */
   readonly isSettled: boolean;
 }
 
 interface Reading {
   readonly reader: Reader | undefined;
-  /** Entries of each stream. */
+  /** Maximum number of entries per stream. */
   readonly countMax: number;
-  /** How long to wait for something new; 0: for ever; undefined: not at all. */
+  /** The BLOCK timeout. 0 blocks forever, and undefined does not block. */
   readonly blockMs: number | undefined;
   readonly keys: readonly Buffer[];
-  /** Beside each key an id, `$` (what is there now is old), or `>` (what no consumer has had). */
+  /**
+   * For each key: an ID, `$` (entries added from now on) or `>` (entries never delivered to the
+   * group).
+   */
   readonly after: readonly Buffer[];
 }
 
 /**
- * Reads the request up to the ids, which are looked at together with their keys, as in Redis.
- * `mayWait`: false in scripts.
+ * Parses everything except the IDs, which are validated together with their keys, as in Redis.
+ * `mayBlock` is false in scripts.
  */
 function readReading(args: readonly Buffer[], forGroup: boolean, mayWait = true): Reading {
   const options = new Options(args, 1);
@@ -94,7 +97,7 @@ function onlyForGroups(option: string): string {
   return `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`;
 }
 
-/** What there is to be read inside a unit of work; the null array: nothing yet. */
+/** Reads the streams inside a transaction. Returns a null array if no entries are available. */
 function readStreams(call: Call, reading: Reading): Reply {
   // All streams are checked before the first is read.
   const sources = reading.keys.map((key, at) => sourceOf(call, key, reading, at));
@@ -106,12 +109,12 @@ function readStreams(call: Call, reading: Reading): Reply {
   return found.length === 0 ? nullArray : new GroupedReply(found);
 }
 
-/** One stream of a reading. */
+/** One of the streams named in the request. */
 interface Source {
   readonly key: Buffer;
   readonly stream: Stream;
   readonly group: ConsumerGroup | undefined;
-  /** undefined: `>`. */
+  /** The ID after which to read, or undefined for `>`. */
   readonly after: StreamId | undefined;
 }
 
@@ -158,7 +161,10 @@ function reads(forGroup: boolean): Handler {
     return readStreams(call, reading);
   };
   const readsOne = together(keysOf, run);
-  /** What a consumer has been given is answered, whatever becomes of the streams behind it. */
+  /**
+   * Reads streams that have no common owner one by one. Entries already delivered to the consumer
+   * are returned even if a later stream fails.
+   */
   const readInTurn = async (call: Call, args: readonly Buffer[]): Promise<Reply> => {
     const reading = readReading(args, forGroup);
     const found: (readonly [Reply, Reply])[] = [];
@@ -181,13 +187,16 @@ function reads(forGroup: boolean): Handler {
     whileWaiting: (args: readonly Buffer[]) => withCount(args, readReading(args, forGroup)),
     nothing: nullArray,
   };
-  // Each group gets every entry.
+  // Every group receives every entry, so each group has its own wait queue.
   const lineOf = (args: readonly Buffer[]): string =>
     lineOfGroup(readReading(args, true).reader?.group ?? '');
   return blocking(forGroup ? { ...waiting, takenFrom: firstKeyOf, lineOf, endOf } : waiting);
 }
 
-/** A consumer is told whether a stream has gone while it waited, or only its group. */
+/**
+ * Chooses the error for a blocked consumer, depending on whether the stream or only its group was
+ * deleted.
+ */
 const endOf: EndOfWait = async (_, call, args) => {
   for (const key of readReading(args, true).keys) {
     if (elementsIn(await glance(call, key)) === 'stream') continue;
@@ -196,7 +205,7 @@ const endOf: EndOfWait = async (_, call, args) => {
   return new RedisError('NOGROUP the consumer group this client was blocked on no longer exists');
 };
 
-/** As in Redis, a client that has waited and named no count gets so many entries at most. */
+/** As in Redis, a client that blocked without COUNT receives at most 1000 entries. */
 const countOfWaiter = [Buffer.from('COUNT'), Buffer.from('1000')];
 
 function withCount(args: readonly Buffer[], { countMax, keys }: Reading): readonly Buffer[] {
@@ -204,7 +213,7 @@ function withCount(args: readonly Buffer[], { countMax, keys }: Reading): readon
   return args.toSpliced(args.length - 2 * keys.length - 1, 0, ...countOfWaiter);
 }
 
-/** `... STREAMS key [key ...] id [id ...]` for one of the streams. */
+/** Rewrites `... STREAMS key [key ...] id [id ...]` to read only the stream at index `at`. */
 function streamAlone(
   args: readonly Buffer[],
   { keys, after: ids }: Reading,
@@ -219,7 +228,7 @@ function firstKeyOf(reply: Reply): Buffer | undefined {
   return Buffer.isBuffer(key) ? key : undefined;
 }
 
-/** Scripts cannot wait: there the option is an error where it stands. */
+/** Scripts cannot block, so BLOCK is rejected there as soon as the parser reaches it. */
 function neverWaitsInScripts(forGroup: boolean, run: Handler): Handler {
   return (call, args) => {
     if (call.session.source === 'lua') readReading(args, forGroup, false);
@@ -230,8 +239,8 @@ function neverWaitsInScripts(forGroup: boolean, run: Handler): Handler {
 const readsNow = reads(false);
 
 /**
- * XREAD. While it waits, `$` is the last id that there was when it came, so that it gets what is
- * added between two tries.
+ * A blocking XREAD resolves `$` to the stream's last ID on arrival, so that it does not miss
+ * entries added between two attempts.
  */
 const xread: Handler = (call, args) => {
   const { after: ids, blockMs } = readReading(args, false);
@@ -249,7 +258,10 @@ async function withLastIds(call: Call, args: readonly Buffer[]): Promise<readonl
   return [...args.slice(0, -ids.length), ...(await Promise.all(known))];
 }
 
-/** The id of the last entry; nothing comes between it and the last id that was given out. */
+/**
+ * Returns the ID of the last entry. It is equivalent to `$`, because no entry lies between it and
+ * the last generated ID.
+ */
 async function lastIdOf(call: Call, key: Buffer): Promise<Buffer> {
   const request = ['XREVRANGE', key, '+', '-', 'COUNT', '1'].map((word) => Buffer.from(word));
   const [last] = (await xrevrange(call, request)) as readonly (readonly [string, Reply])[];
@@ -265,7 +277,7 @@ export const readingCommands: readonly Command[] = [
     arity: -4,
     flags: ['readonly', 'blocking', 'movablekeys'],
     keysBehind: { word: 'streams', from: 1 },
-    summary: 'Get the entries of several streams behind the ids given',
+    summary: 'Get the entries after the given ids from one or more streams',
     syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     handler: neverWaitsInScripts(false, xread),
   },
@@ -275,7 +287,7 @@ export const readingCommands: readonly Command[] = [
     arity: -7,
     flags: ['write', 'blocking', 'movablekeys'],
     keysBehind: { word: 'streams', from: 4 },
-    summary: 'Get new entries of several streams for a consumer, or those it has not acknowledged',
+    summary: 'Get new or pending entries for a consumer from one or more streams',
     syntax:
       'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] ' +
       'STREAMS key [key ...] id [id ...]',

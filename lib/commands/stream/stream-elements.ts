@@ -1,7 +1,7 @@
 /**
- * What a stream is made of: the facts about it, and each entry, group, consumer and pending entry,
- * are elements of their own, so no command rewrites what grows. The first byte of a name says what
- * it is, and the first byte of the value repeats it:
+ * The storage format of streams. The stream's metadata and each entry, group, consumer and pending
+ * entry are separate collection elements, so no command rewrites a growing structure. The first
+ * byte of both name and value is a type tag:
  *
  *   name                        value
  *   1                           1 | last id | highest id of a deleted entry | removed (7)
@@ -11,13 +11,13 @@
  *                               deliveries (7)
  *   128 | id                    128 | bytes 3 to 8 of the id | length, field | length, value | ...
  *
- * Ids have 16 bytes, lengths are varints, integers big-endian, instants ms since 1970. So by name
- * the entries of a stream are one range, which grows at the end of all, and the pending entries of
- * a group are one; by value those of a consumer are. An entry begins with a part of its id only to
- * keep new ones at the end of that order too.
+ * IDs are 16 bytes, lengths are varints, integers are big-endian and times are Unix milliseconds.
+ * In name order, the entries form one contiguous range at the very end, and each group's pending
+ * entries form another. In value order, each consumer's pending entries are contiguous. An entry's
+ * value starts with part of its ID only so that new entries sort last in value order too.
  *
- * `removed` counts the entries that are no longer there; with those that are it says how many have
- * ever been added. All of this is a stored format: append only.
+ * `removed` counts deleted and trimmed entries; adding the stream's length gives `entries-added`.
+ * This format is persisted, so it may only be extended by appending.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -39,14 +39,14 @@ const letters: { readonly [role in Role]: string } = {
   entry: String.fromCharCode(roles.entry),
 };
 
-/** A range of names or values: all texts that begin with this one. */
+/** A prefix that selects a contiguous range of element names or values. */
 export type Prefix = string;
 
 export const factsName: string = letters.facts;
 export const groups: Prefix = letters.group;
 export const entries: Prefix = letters.entry;
 
-/** Names of groups and consumers are texts of bytes, as those of elements are. */
+/** Group and consumer names are binary strings, like element names. */
 export function groupName(group: string): string {
   return letters.group + group;
 }
@@ -59,14 +59,14 @@ export function pendingOf(group: string): Prefix {
   return letters.pending + measured(group);
 }
 
-/** A range of values, not of names. */
+/** Unlike the other prefixes, this one matches element values rather than names. */
 export function pendingOfConsumer(group: string, consumer: string): Prefix {
   return letters.pending + measured(group) + measured(consumer);
 }
 
 /**
- * Whether it matters to clients that wait for the key that an element has come or gone: of a stream
- * that an entry has come, or a group has gone, and nothing that groups note.
+ * True if adding (`exists`) or removing this element should wake clients blocked on the key. For a
+ * stream, only a new entry or a deleted group does; consumer group bookkeeping does not.
  */
 export function isAwaited({ kind, name }: Element, isThere: boolean): boolean {
   if (kind !== 'stream') return isThere;
@@ -77,19 +77,19 @@ export function entryName(id: StreamId): string {
   return letters.entry + id;
 }
 
-/** What follows a prefix in a name: the id, or the name of the group or consumer. */
+/** Returns the part of an element name after the prefix: an ID, a group name or a consumer name. */
 export function restOf(name: string, prefix: Prefix): string {
   return name.slice(prefix.length);
 }
 
-/** The first text behind all that begin with the prefix. */
+/** Returns the smallest string that sorts after every string with this prefix. */
 export function behind(prefix: Prefix): string {
   let last = prefix.length - 1;
   while (prefix.charCodeAt(last) === 0xff) last -= 1;
   return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
-/** A text with its length before it. */
+/** Prepends the string's length as a varint. */
 function measured(text: string): string {
   let length = '';
   let rest = text.length;
@@ -99,9 +99,9 @@ function measured(text: string): string {
   return length + String.fromCharCode(rest) + text;
 }
 
-/** What is known of a stream beside its entries. */
+/** Stream state that cannot be derived from the entries. */
 export interface Facts {
-  /** Ids grow beyond it, even when its entry is gone. */
+  /** New IDs must be greater than this one, even if its entry has been deleted. */
   readonly lastId: StreamId;
   readonly maxDeletedId: StreamId;
   readonly removed: number;
@@ -124,7 +124,7 @@ export function readFacts(value: string): Facts {
 
 export interface GroupState {
   readonly lastId: StreamId;
-  /** undefined: it cannot be told. */
+  /** Undefined if the count cannot be determined. */
   readonly entriesRead: number | undefined;
 }
 
@@ -147,7 +147,7 @@ export function readConsumer(value: string): number {
   return numberAt(value, 1);
 }
 
-/** An entry that a consumer has been given and has not acknowledged. */
+/** An entry that was delivered to a consumer but not yet acknowledged. */
 export interface Pending {
   readonly id: StreamId;
   readonly consumer: string;
@@ -173,7 +173,7 @@ export function readPending(value: string): Pending {
   };
 }
 
-/** `fields`: names and values in turn. */
+/** `fields` alternates between field names and values. */
 export function entryValue(id: StreamId, fields: readonly Buffer[]): string {
   let bytes = 0;
   for (const field of fields) bytes += field.length + 2;
@@ -193,14 +193,17 @@ export function readEntry(value: string): readonly Buffer[] {
 
 function check(role: Role, value: string): void {
   if (value.charCodeAt(0) === roles[role]) return;
-  throw new RedisError(`ERR the ${role} of this stream has the form of a later release`);
+  throw new RedisError(
+    `ERR cannot decode the ${role} element of this stream: it uses the format of a later ` +
+      'release',
+  );
 }
 
 function idAt(value: string, at: number): StreamId {
   return value.slice(at, at + idBytes);
 }
 
-/** A safe integer in seven bytes. */
+/** Encodes a safe integer as seven big-endian bytes. */
 function numberText(value: number): string {
   const high = Math.floor(value / 2 ** 32);
   return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255) + lowText(value);
@@ -219,7 +222,7 @@ function numberAt(text: string, at: number): number {
   return value;
 }
 
-/** The text that has its length before it, and where it ends. */
+/** Decodes a length-prefixed string and returns it with its end offset. */
 function measuredAt(value: string, at: number): readonly [text: string, end: number] {
   let length = 0;
   let start = at;

@@ -1,7 +1,7 @@
 /**
- * Ids of the entries of a stream: milliseconds and a sequence number, both unsigned with 64 bits.
- * In memory an id is the text of its 16 bytes (`mapKey`), so `<` has the order of ids, and the id
- * is the name under which the entry is found.
+ * A stream entry ID consists of a millisecond time and a sequence number, both unsigned 64-bit. In
+ * memory it is a 16-byte binary string (`mapKey`), so IDs can be compared with `<` and used in
+ * element names directly.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -16,7 +16,6 @@ export const highestId: StreamId = '\xff'.repeat(idBytes);
 
 const invalidId = 'ERR Invalid stream ID specified as stream command argument';
 
-/** An id as its two numbers. */
 interface IdParts {
   readonly ms: bigint;
   readonly sequence: bigint;
@@ -34,27 +33,29 @@ export function partsOf(id: StreamId): IdParts {
   return { ms: bytes.readBigUInt64BE(0), sequence: bytes.readBigUInt64BE(8) };
 }
 
-/** As clients see it: `1526919030474-55`. */
+/** Formats an ID for clients: `1526919030474-55`. */
 export function shownId(id: StreamId): string {
   const { ms, sequence } = partsOf(id);
   return `${ms}-${sequence}`;
 }
 
-/** undefined behind the highest. */
+/** Returns undefined if `id` is the highest possible ID. */
 export function idAfter(id: StreamId): StreamId | undefined {
   const { ms, sequence } = partsOf(id);
   if (sequence < u64Max) return idOf(ms, sequence + 1n);
   return ms < u64Max ? idOf(ms + 1n, 0n) : undefined;
 }
 
-/** undefined before the lowest. */
+/** Returns undefined if `id` is 0-0. */
 export function idBefore(id: StreamId): StreamId | undefined {
   const { ms, sequence } = partsOf(id);
   if (sequence > 0n) return idOf(ms, sequence - 1n);
   return ms > 0n ? idOf(ms - 1n, u64Max) : undefined;
 }
 
-/** Redis reads these with strtoull, which skips spaces and a plus sign in front. */
+/**
+ * Redis parses the parts of an ID with strtoull, which allows leading whitespace and a plus sign.
+ */
 const number = /^[\t-\r ]*\+?(\d+)$/;
 
 function unsigned(text: string): bigint | undefined {
@@ -66,8 +67,8 @@ function unsigned(text: string): bigint | undefined {
 const idTextMax = 127;
 
 /**
- * An id as clients write it: `ms-sequence`, or `ms` alone, which takes `sequence` from the caller.
- * undefined: it is none.
+ * Parses `ms-sequence`, or a bare `ms` with `sequence` as the default. Returns undefined if the ID
+ * is invalid.
  */
 export function parseId(argument: Buffer, sequence = 0n): StreamId | undefined {
   if (argument.length > idTextMax) return undefined;
@@ -84,13 +85,13 @@ export function readId(argument: Buffer, sequence?: bigint): StreamId {
   return id;
 }
 
-/** The ids from `from` to `to`, both included. */
+/** An inclusive range of stream IDs. */
 export interface IdRange {
   readonly from: StreamId;
   readonly to: StreamId;
 }
 
-/** One end of a range: `-`, `+`, an id, or `(id` for the next one inside. */
+/** Parses a range bound: `-`, `+`, an ID, or `(id` for an exclusive bound. */
 export function readStart(argument: Buffer): StreamId {
   return readBound(argument, 0n, idAfter, 'ERR invalid start ID for the interval');
 }

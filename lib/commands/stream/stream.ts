@@ -1,4 +1,4 @@
-/** A stream as commands see and change it, over the elements of its key. */
+/** Stream operations, implemented on top of the key's collection elements. */
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Extent } from './progress.ts';
@@ -19,16 +19,19 @@ import {
 } from './stream-elements.ts';
 import { highestId, type IdRange, lowestId, type StreamId } from './stream-id.ts';
 
-/** The orders of elements that streams use. */
+/** Whether elements are ordered by name or by value. */
 type Order = 'name' | 'value';
 
 export interface Entry {
   readonly id: StreamId;
-  /** Names and values in turn. */
+  /** Alternating field names and values. */
   readonly fields: readonly Buffer[];
 }
 
-/** See `KeyElements.deleteAll`. */
+/**
+ * The stream is rewritten, instead of deleting entries one by one, if that saves more than this
+ * many writes. See `KeyElements.deleteAll`.
+ */
 const spareWrites = 1000;
 
 const everything: IdRange = { from: lowestId, to: highestId };
@@ -40,7 +43,7 @@ export class Stream {
     this.elements = elements;
   }
 
-  /** Also without entries. */
+  /** True if the key exists, even if the stream has no entries. */
   get isThere(): boolean {
     return this.elements.size > 0;
   }
@@ -53,24 +56,24 @@ export class Stream {
     return this.count('name', groups) > 0;
   }
 
-  /** How many entries come before this id. */
+  /** Returns the number of entries with a lower ID. */
   countBefore(id: StreamId): number {
     return this.#rankOf(entryName(id)) - this.#rankOf(entries);
   }
 
-  /** The id of the first entry; the lowest id: there is none. */
+  /** The ID of the first entry, or 0-0 if the stream is empty. */
   get firstId(): StreamId {
     const first = this.elements.ranked('name').at(this.#rankOf(entries));
     return first === undefined ? lowestId : restOf(first.name, entries);
   }
 
-  /** The id of the last entry; the lowest id: there is none. */
+  /** The ID of the last entry, or 0-0 if the stream is empty. */
   get topId(): StreamId {
     const last = this.elements.outerName('last');
     return last?.startsWith(entries) ? restOf(last, entries) : lowestId;
   }
 
-  /** The last id that was given out, whatever has become of its entry. */
+  /** The last generated ID, even if its entry has been deleted. */
   get lastId(): StreamId {
     const { topId } = this;
     const { lastId } = this.facts;
@@ -102,7 +105,7 @@ export class Stream {
     return value === undefined ? undefined : { id, fields: readEntry(value) };
   }
 
-  /** The id is above `lastId`. */
+  /** Appends an entry. `id` must be greater than `lastId`. */
   add(id: StreamId, fields: readonly Buffer[]): void {
     this.elements.set(entryName(id), entryValue(id, fields));
   }
@@ -113,7 +116,7 @@ export class Stream {
     }
   }
 
-  /** The ids of the first entries. */
+  /** Returns the IDs of the `count` oldest entries. */
   first(count: number): readonly StreamId[] {
     const at = this.#rankOf(entries);
     const found = this.elements.range('name', at, at + count);
@@ -121,15 +124,15 @@ export class Stream {
   }
 
   /**
-   * Removes entries that are there. Redis counts what XDEL has deleted as gaps, and not what was
-   * trimmed at the beginning.
+   * Removes entries, which must exist. As in Redis, XDEL advances the maximum deleted ID
+   * (`leaveGaps`), but trimming does not.
    */
   remove(ids: readonly StreamId[], leaveGaps: boolean): void {
     if (ids.length === 0) return;
     const { topId, facts } = this;
     const { lastId, maxDeletedId, removed } = facts;
     const highest = (a: StreamId, b: StreamId): StreamId => (a > b ? a : b);
-    // First, because the stream goes on without entries.
+    // Write the metadata first, so that the key survives the removal of its last entry.
     this.facts = {
       lastId: topId > lastId ? topId : lastId,
       maxDeletedId: leaveGaps ? ids.reduce(highest, maxDeletedId) : maxDeletedId,
@@ -139,7 +142,9 @@ export class Stream {
     this.elements.deleteAll(named, spareWrites);
   }
 
-  /** The elements whose names or values begin with the prefix, in the order of those. */
+  /**
+   * Yields the elements whose name or value (per `order`) starts with the prefix, in that order.
+   */
   *beginning(order: Order, prefix: Prefix, from = ''): Generator<Element> {
     const first = this.#rankOf(prefix + from, order);
     const end = this.#rankOf(behind(prefix), order);
@@ -152,7 +157,7 @@ export class Stream {
     return element?.name.startsWith(prefix) ? element : undefined;
   }
 
-  /** How many elements have names or values that begin with the prefix. */
+  /** Counts the elements whose name or value (per `order`) starts with the prefix. */
   count(order: Order, prefix: Prefix): number {
     return this.#rankOf(behind(prefix), order) - this.#rankOf(prefix, order);
   }
@@ -164,7 +169,7 @@ export class Stream {
 
   #walk({ from, to }: IdRange, reverse = false): Iterable<Element> {
     const ranked = this.elements.ranked('name');
-    // Right behind the name of the last one.
+    // Appending a zero byte gives the next possible name, which makes `to` inclusive.
     const end = to === highestId ? ranked.size : this.#rankOf(`${entryName(to)}\0`);
     return this.elements.range('name', this.#rankOf(entryName(from)), end, reverse);
   }

@@ -1,4 +1,4 @@
-/** All commands on streams. */
+/** The command table entries of all stream commands. */
 import type { Command } from '../core/command.ts';
 import { claimingCommands } from './claiming.ts';
 import { entryCommands } from './entries.ts';

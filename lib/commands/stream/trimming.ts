@@ -1,29 +1,29 @@
-/** MAXLEN and MINID of XADD and XTRIM: what is taken from the beginning of a stream. */
+/** The MAXLEN and MINID options of XADD and XTRIM, which remove a stream's oldest entries. */
 import { RedisError } from '../../base/errors.ts';
 import { clampedInteger, type Options } from '../protocol/arguments.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Stream } from './stream.ts';
 import { lowestId, readId, type StreamId } from './stream-id.ts';
 
-/** How many steps `~` goes at once, unless LIMIT says otherwise. */
+/** Default LIMIT of approximate (`~`) trimming, in multiples of stream-node-max-entries. */
 const usualSteps = 100;
 
 export interface Trimming {
-  /** How many entries may stay. */
+  /** Maximum number of entries to keep. */
   readonly maxLength: number;
-  /** Entries before it go. */
+  /** Entries with a lower ID are removed. */
   readonly minId: StreamId;
   readonly isApproximate: boolean;
-  /** How many go at most; 0: any number, undefined: as many as is usual. */
+  /** Maximum number of entries to remove. 0 means unlimited, and undefined selects the default. */
   readonly limit: number | undefined;
 }
 
-/** Reads the options that XADD and XTRIM have in common. */
+/** Parses the trimming options shared by XADD and XTRIM. */
 export class TrimmingOptions {
   #strategy: Omit<Trimming, 'limit'> | undefined;
   #limit: number | undefined;
 
-  /** Steps over the next option if it is one of these. */
+  /** Consumes the next option if it is MAXLEN, MINID or LIMIT. */
   take(options: Options): boolean {
     if (options.take('maxlen', 1)) {
       const isApproximate = this.#begin(options);
@@ -41,7 +41,10 @@ export class TrimmingOptions {
     return true;
   }
 
-  /** undefined: nothing is to be trimmed, which is refused if it is needed. */
+  /**
+   * Validates the options. Without a trimming strategy, returns undefined, or throws if
+   * `isRequired`.
+   */
   done(isNeeded: boolean): Trimming | undefined {
     const strategy = this.#strategy;
     const limit = this.#limit;
@@ -59,7 +62,7 @@ export class TrimmingOptions {
     return strategy && { ...strategy, limit };
   }
 
-  /** Whether `~` follows. */
+  /** Consumes an optional `~` or `=`, and returns true for `~`. */
   #begin(options: Options): boolean {
     if (this.#strategy !== undefined) {
       options.refuse(
@@ -73,9 +76,9 @@ export class TrimmingOptions {
 }
 
 /**
- * Returns how many entries are gone. With `~` the end of what goes is one of the steps that Redis
- * would take: there an entry belongs to a node with the others of its hundred
- * (`stream-node-max-entries`) since the stream began, if they are short, and whole nodes go.
+ * Trims the stream and returns the number of entries removed. With `~`, Redis removes only whole
+ * radix tree nodes. To match it for small entries, trimming stops at a multiple of
+ * `stream-node-max-entries` (100 by default), counted from the first entry ever added.
  */
 export function trim(stream: Stream, trimming: Trimming, settings: Settings): number {
   const { maxLength, minId, isApproximate } = trimming;

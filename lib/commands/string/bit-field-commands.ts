@@ -1,4 +1,4 @@
-/** BITFIELD: several integers within one string are read and changed together. */
+/** BITFIELD and BITFIELD_RO, which access several integers within a string atomically. */
 import { copied, emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -28,7 +28,7 @@ interface Operation {
   readonly kind: 'get' | 'set' | 'incrby';
   readonly type: FieldType;
   readonly offset: number;
-  /** The new value, or what is added. */
+  /** The new value for SET, or the increment for INCRBY. */
   readonly value: bigint;
   readonly overflow: Overflow;
 }
@@ -67,7 +67,7 @@ function overflowOf(options: Options): Overflow {
   return options.refuse('ERR Invalid OVERFLOW type specified');
 }
 
-/** `i1` to `i64`, `u1` to `u63`. */
+/** Parses a field type: `i1` to `i64`, or `u1` to `u63`. */
 function typeOf(text: Buffer): FieldType {
   const isSigned = text[0] === 0x69;
   const isKnown = isSigned || text[0] === 0x75;
@@ -77,7 +77,7 @@ function typeOf(text: Buffer): FieldType {
   return { isSigned, bits: Number(bits) };
 }
 
-/** In bits, or `#n`: behind n fields of this type. */
+/** Parses an offset in bits. `#n` means n times the field width. */
 function fieldOffset(call: Call, text: Buffer, { bits }: FieldType): number {
   if (text[0] !== 0x23) return bitOffset(call, text);
   const count = integerWithin(text.subarray(1), 0, 2 ** 48, noOffset);
@@ -92,7 +92,7 @@ const bitfield: Handler = (call, args) => {
 
 const oneBit: FieldType = { isSigned: false, bits: 1 };
 
-/** SETBIT as the change of a field, which needs no copy of the value before it. */
+/** Runs SETBIT as a one-bit field update, which avoids copying the previous value. */
 export function setBitInUnit(call: Call, key: Buffer, offset: number, bit: 0 | 1): Reply {
   const set = { kind: 'set', type: oneBit, offset, value: BigInt(bit), overflow: 'wrap' } as const;
   return changeFields(call, key, [set])[0] ?? null;
@@ -107,8 +107,8 @@ function readFields(call: Call, key: Buffer, operations: readonly Operation[]): 
 }
 
 /**
- * In a unit of work, which answers in the turn; only the bytes of the fields are written. As Redis
- * does it, the string grows first, whatever comes of the writes.
+ * Must run inside a transaction, where reads and writes are synchronous. Only the bytes of the
+ * fields are written. As in Redis, the string is extended first, even if every write then fails.
  */
 function changeFields(call: Call, key: Buffer, operations: readonly Operation[]): readonly Reply[] {
   let bytes = (lookUpToWrite(call, key, true) as Visible | undefined)?.bytes ?? emptyBytes;
@@ -143,7 +143,7 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
   });
 }
 
-/** undefined: it does not fit. */
+/** Returns the field's new value, or undefined if it overflows under OVERFLOW FAIL. */
 function nextOf({ kind, type, value, overflow }: Operation, old: bigint): bigint | undefined {
   const given = type.isSigned ? value : BigInt.asUintN(64, value);
   return fitted(kind === 'incrby' ? old + value : given, type, overflow);

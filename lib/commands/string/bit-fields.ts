@@ -1,13 +1,13 @@
 /**
- * Integers of 1 to 64 bits anywhere in a string, for BITFIELD. The highest bit comes first, and
- * what lies behind the end of the string is zero.
+ * Reads and writes integers of 1 to 64 bits at any bit offset in a string, for BITFIELD. The most
+ * significant bit comes first, and bits past the end of the string read as zero.
  */
 export interface FieldType {
   readonly isSigned: boolean;
   readonly bits: number;
 }
 
-/** What becomes of a value that does not fit: its low bits, the nearest that fits, or nothing. */
+/** Overflow behaviour: wrap around, saturate, or skip the write. */
 export type Overflow = 'wrap' | 'sat' | 'fail';
 
 export function readField(bytes: Buffer, offset: number, { isSigned, bits }: FieldType): bigint {
@@ -21,7 +21,7 @@ export function readField(bytes: Buffer, offset: number, { isSigned, bits }: Fie
   return isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
 }
 
-/** The field lies within the bytes. */
+/** The field must lie entirely within `bytes`. */
 export function writeField(bytes: Buffer, offset: number, bits: number, value: bigint): void {
   let rest = BigInt.asUintN(bits, value);
   for (let at = offset + bits - 1; at >= offset; at -= 1) {
@@ -33,7 +33,9 @@ export function writeField(bytes: Buffer, offset: number, bits: number, value: b
   }
 }
 
-/** The value that is stored; undefined: none is. */
+/**
+ * Applies the overflow mode and returns the value to store, or undefined if the write is skipped.
+ */
 export function fitted(
   value: bigint,
   { isSigned, bits }: FieldType,

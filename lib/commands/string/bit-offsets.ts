@@ -1,4 +1,4 @@
-/** Where a bit lies in a string, as clients say it. */
+/** Parses the bit offset arguments of bitmap commands. */
 
 import type { Call } from '../core/command.ts';
 import { integerWithin } from '../protocol/arguments.ts';

@@ -1,4 +1,7 @@
-/** Reading bits out of bytes, highest bit first. Ranges are inclusive and lie inside the bytes. */
+/**
+ * Reads, counts and searches bits, most significant first. Ranges are inclusive and must lie within
+ * the buffer.
+ */
 
 export function bitAt(bytes: Buffer, offset: number): 0 | 1 {
   const byte = bytes[Math.floor(offset / 8)] ?? 0;
@@ -23,7 +26,7 @@ export function countBits(bytes: Buffer, firstBit: number, lastBit: number): num
   return count - (onesOf[before] ?? 0) - (onesOf[behind] ?? 0);
 }
 
-/** The first bit of this value in [firstBit, lastBit], or -1. */
+/** Returns the offset of the first bit equal to `bit` in [firstBit, lastBit], or -1. */
 export function findBit(bytes: Buffer, bit: 0 | 1, firstBit: number, lastBit: number): number {
   const without = bit === 1 ? 0x00 : 0xff;
   let at = firstBit;

@@ -1,4 +1,4 @@
-/** BITOP: a string made of others, bit by bit. Shorter ones go on with zeros. */
+/** BITOP combines strings bitwise. Shorter inputs are padded with zeros. */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after } from '../../base/later.ts';
@@ -75,7 +75,10 @@ const bitop: Handler = (call, args) => {
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 const refuses = refusingApart(keysOf, noOwnerOfAll('command'));
 
-/** Reads, then writes: a write in between to a target that is a source too would be lost. */
+/**
+ * Across shards, BITOP is a read followed by a separate write. It is rejected if the destination is
+ * also a source, because a concurrent write to that key would be lost.
+ */
 const apart: Handler = (call, args) => {
   const target = argument(args, 2);
   return (args.slice(3).some((key) => key.equals(target)) ? refuses : bitop)(call, args);

@@ -1,6 +1,6 @@
 /**
- * Strings as arrays of bits: bit 0 is the highest of byte 0. A key that is missing reads as zeros
- * without end.
+ * Bitmap commands. Bit 0 is the most significant bit of byte 0, and a missing key reads as all
+ * zeros.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { after, shaped } from '../../base/later.ts';
@@ -33,10 +33,10 @@ const getbit: Handler = (call, args) => {
   );
 };
 
-/** `start end [BYTE | BIT]` as the client gave it; negative places count from the end. */
+/** The arguments `start end [BYTE | BIT]`. Negative indexes count from the end. */
 interface Range {
   readonly first: number;
-  /** undefined: to the end. */
+  /** Undefined means the end of the string. */
   readonly last: number | undefined;
   readonly inBits: boolean;
 }
@@ -51,7 +51,7 @@ function isInBits(unit: Buffer | undefined): boolean {
   throw new RedisError(syntaxError);
 }
 
-/** First and last bit of the range in a value; an empty range has its last bit before its first. */
+/** Resolves a range to its first and last bit offset. The range is empty if last < first. */
 function bitsOf(range: Range, bytes: Buffer): readonly [first: number, last: number] {
   const unitBits = range.inBits ? 1 : 8;
   const total = (bytes.length * 8) / unitBits;
@@ -64,7 +64,7 @@ const bitcount: Handler = (call, args) => {
   if (args.length === 3 || args.length > 5) throw new RedisError(syntaxError);
   const [first = 0, last] = args.slice(2, 4).map(placeOf);
   const range = { first, last, inBits: isInBits(args[4]) };
-  // If both places are before the start of the value, they are compared as they were given.
+  // Compare negative indexes before clamping, which could map both to the start of the string.
   const empty = first < 0 && last !== undefined && last < 0 && first > last;
   return after(lookUp(call, argument(args, 1), true), (shown) =>
     shown === undefined || empty ? 0 : countBits(shown.bytes, ...bitsOf(range, shown.bytes)),
@@ -75,7 +75,7 @@ const bitpos: Handler = (call, args) => {
   const bit = clampedInteger(argument(args, 2));
   if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
   if (args.length > 6) throw new RedisError(syntaxError);
-  // Redis reads the unit before the end.
+  // Redis validates BYTE or BIT before the end index.
   const first = placeOf(args[3]) ?? 0;
   const inBits = isInBits(args[5]);
   const range = { first, last: placeOf(args[4]), inBits };
@@ -84,7 +84,7 @@ const bitpos: Handler = (call, args) => {
     const [first, last] = bitsOf(range, shown.bytes);
     if (first > last) return -1;
     const found = findBit(shown.bytes, bit, first, last);
-    // Without an end, the zeros after the value belong to the range.
+    // Without an explicit end, the string is treated as padded with zeros.
     const padded = found < 0 && bit === 0 && range.last === undefined;
     return padded ? shown.bytes.length * 8 : found;
   });

@@ -1,6 +1,6 @@
 /**
- * INCR and the other commands on numbers, which are stored as text. The arithmetic, its limits and
- * its errors are in `updates/`; the answer is the new text.
+ * INCR and the other commands on numeric strings. They reply with the new value. The arithmetic,
+ * its limits and its errors are in `model/strings/`.
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -19,7 +19,7 @@ function increment(call: Call, key: Buffer, by: bigint): Later<Reply> {
 
 function sum(result: UpdateResult): Reply {
   const value = result.after && parseInteger(result.after.bytes);
-  assert(value !== undefined, 'an increment leaves an integer');
+  assert(value !== undefined, 'an increment must produce an integer');
   return value;
 }
 
@@ -32,7 +32,7 @@ function decrementBy(call: Call, args: readonly Buffer[]): Later<Reply> {
 function incrementByFloat(call: Call, args: readonly Buffer[]): Later<Reply> {
   const by = argument(args, 2).toString('latin1');
   return shaped(update(call, argument(args, 1), { kind: 'increment-float', by }), (result) => {
-    assert(result.after !== undefined, 'an increment leaves a number');
+    assert(result.after !== undefined, 'a float increment must produce a value');
     return result.after.bytes;
   });
 }

@@ -1,11 +1,12 @@
 /**
- * Edits change a part of a string: APPEND, SETRANGE, SETBIT, BITFIELD. A string is stored and sent
- * to its owners as a whole, so a hundred edits of a bitmap of 10 MB would write a gigabyte. Instead
- * those that come to this node while one of their key is unanswered wait in line, whichever client
- * has sent them, and then run in their order as one unit of work, which writes the value once.
+ * Batches edits, the commands that modify part of a string: APPEND, SETRANGE, SETBIT and BITFIELD.
+ * Strings are stored and replicated whole, so 100 edits of a 10 MB bitmap would write 1 GB. To
+ * avoid that, edits that reach this node while another edit of the key is in flight are queued,
+ * whichever client sent them. They then run in order as one transaction, which writes the value
+ * once.
  *
- * While a client has an edit in line it begins no other kind of command (dispatcher.ts, and over a
- * ring in-flight.ts), so nothing of its own overtakes. Over a ring the time in line is part of its
+ * A client with a queued edit starts no other kind of command (dispatcher.ts, and in-flight.ts in a
+ * ring), so its commands stay in order. In a ring, time spent in the queue counts toward
  * `request-timeout-ms`.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
@@ -20,15 +21,18 @@ import { noteWrite } from '../keyspace/key-notes.ts';
 import { argument, copiedAll } from '../protocol/arguments.ts';
 import { replyOf, within } from '../transactions/together.ts';
 
-/** What a client may have in lines, and what runs together: bytes of requests. */
+/** Maximum request bytes that one client may have queued, and also the maximum size of a batch. */
 export const editBytesMax: number = 1024 * 1024;
-/** The bookkeeping of one edit, roughly. */
+/** Approximate memory overhead of one queued edit. */
 const overheadBytes = 256;
-/** A node that is alone writes so much sooner than an edit would get its turn. */
+/**
+ * On a single node, records up to this size skip the edit queue: rewriting them is faster than
+ * batching.
+ */
 const shortBytesMax = 4096;
 
-const notBegun = 'CLUSTERDOWN earlier changes of the key were not over in time';
-const notOver = 'UNCERTAIN the change was not acknowledged in time';
+const notBegun = 'CLUSTERDOWN timed out waiting for earlier writes to the key; nothing was written';
+const notOver = 'UNCERTAIN the write was not acknowledged in time; it may still take effect';
 
 interface Waiting {
   readonly call: Call;
@@ -36,12 +40,15 @@ interface Waiting {
   readonly args: readonly Buffer[];
   readonly bytes: number;
   readonly answer: Deferred<Reply>;
-  /** When it came, by the monotonic clock. */
+  /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
   deadline: Timer | undefined;
 }
 
-/** The part of the row of such a command that says how it runs; its first argument is the key. */
+/**
+ * Returns the command table fields that route a command through the edit queue. Its first argument
+ * must be the key.
+ */
 export function edits(handler: Handler): Pick<Command, 'handler' | 'path'> {
   return {
     path: 'edit',
@@ -51,11 +58,13 @@ export function edits(handler: Handler): Pick<Command, 'handler' | 'path'> {
 }
 
 export class EditLines implements EditScheduler {
-  /** By `keyText`: the keys with an unanswered edit, each with those that wait. */
+  /** The queue of each key that has an edit in flight, indexed by `keyText`. */
   readonly #lines = new Map<string, Waiting[]>();
   readonly #storedBytes: (db: number, key: Buffer) => number | undefined;
 
-  /** `storedBytes`: the size of the record of a key; undefined: it is not in memory. */
+  /**
+   * `storedBytes` returns the size of a key's record, or undefined if the record is not in memory.
+   */
   constructor(storedBytes: (db: number, key: Buffer) => number | undefined) {
     this.#storedBytes = storedBytes;
   }
@@ -112,7 +121,10 @@ function expire(line: Waiting[], waiting: Waiting): void {
   release(waiting)?.fail(new RedisError(at >= 0 ? notBegun : notOver));
 }
 
-/** The answer that is to be given now; undefined: its time was over before. */
+/**
+ * Releases a queued edit's timer and byte quota. Returns its pending reply, or undefined if it has
+ * timed out.
+ */
 function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | undefined {
   if (!answer.pending) return undefined;
   deadline?.cancel();
@@ -120,7 +132,10 @@ function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | 
   return answer;
 }
 
-/** How many run together: those that ask for the same quorums, and track no contexts. */
+/**
+ * Returns how many edits at the head of the queue can run as one batch. They must use the same
+ * quorums and must not track contexts.
+ */
 function countWith({ call, args, sinceMs }: Waiting, line: readonly Waiting[]): number {
   const { session, ports } = call;
   const hasNoUnits = ports.keyspace.units.nodeFor(session.db, [argument(args, 1)]) === 'several';
@@ -134,7 +149,7 @@ function countWith({ call, args, sinceMs }: Waiting, line: readonly Waiting[]): 
   return other < 0 ? line.length : Math.max(other, 1);
 }
 
-/** Settles once these are answered. */
+/** Runs a batch of edits and resolves once all of them have their replies. */
 function answer(first: Waiting, all: readonly Waiting[]): Deferred<void> {
   const done = new Deferred<void>();
   const end = (tell: (answer: Deferred<Reply> | undefined, at: number) => void): void => {

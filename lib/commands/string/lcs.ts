@@ -1,10 +1,10 @@
 /**
- * The longest common subsequence of two values, by the textbook table of prefix lengths. The table
- * has (|a| + 1) * (|b| + 1) cells of 4 bytes and is bounded by the caller; walking it backwards
- * gives the subsequence and the ranges in which the two agree, last range first, as Redis' LCS IDX.
+ * Computes the longest common subsequence of two strings by dynamic programming. The table has (|a|
+ * + 1) * (|b| + 1) cells of 4 bytes, and the caller must limit its size. Backtracking yields the
+ * subsequence and the matching ranges, last range first, as in Redis' LCS IDX.
  */
 
-/** Two runs of equal bytes; all positions inclusive. */
+/** A run of bytes that matches in both strings. All positions are inclusive. */
 interface CommonRange {
   readonly aFirst: number;
   readonly aLast: number;
@@ -15,7 +15,7 @@ interface CommonRange {
 
 export interface CommonSubsequence {
   readonly bytes: Buffer;
-  /** Last first. */
+  /** The matching ranges, from last to first. */
   readonly ranges: readonly CommonRange[];
 }
 
@@ -60,7 +60,9 @@ function commonRange(aFirst: number, bFirst: number, length: number): CommonRang
   return { aFirst, aLast: aFirst + length - 1, bFirst, bLast: bFirst + length - 1, length };
 }
 
-/** Cell (i, j), at i * (|b| + 1) + j: for the first i bytes of a and the first j bytes of b. */
+/**
+ * Cell i * (|b| + 1) + j holds the LCS length of the first i bytes of a and the first j bytes of b.
+ */
 function prefixLengths(a: Buffer, b: Buffer): Uint32Array {
   const width = b.length + 1;
   const lengths = new Uint32Array((a.length + 1) * width);

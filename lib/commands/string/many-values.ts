@@ -1,7 +1,4 @@
-/**
- * Many whole values in one command: MGET, MSET, MSETNX. The first two are one operation per key;
- * MSETNX is all or nothing.
- */
+/** MGET, MSET and MSETNX. MGET and MSET perform one operation per key, while MSETNX is atomic. */
 
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
@@ -25,7 +22,7 @@ function exists(call: Call, key: Buffer): Later<boolean> {
   return after(glance(call, key, true), (shown) => shown !== undefined);
 }
 
-/** The pairs of MSET and MSETNX; of a key that is named several times, the last. */
+/** Parses the key-value pairs of MSET and MSETNX. If a key is repeated, its last value wins. */
 function pairsOf(args: readonly Buffer[], command: string): { keys: Buffer[]; values: Buffer[] } {
   if (args.length % 2 === 0) throw new RedisError(wrongArgumentCount(command));
   const last = new Map<string, number>();
@@ -48,7 +45,7 @@ const mset: Handler = (call, args) => {
   return after(setEach(call, keys, values), () => ok);
 };
 
-/** All or nothing. */
+/** Sets all keys if none of them exists. */
 const msetnx: Handler = (call, args) => {
   const { keys, values } = pairsOf(args, 'msetnx');
   return after(
@@ -60,7 +57,10 @@ const msetnx: Handler = (call, args) => {
   );
 };
 
-/** Where no node can change all the keys together: refused, unless one coordinates all of them. */
+/**
+ * Fallback for when MSETNX cannot run as a transaction. It is rejected unless a single node
+ * coordinates all keys.
+ */
 const msetnxOfOneCoordinator: Handler = (call, args) => {
   const { keys } = pairsOf(args, 'msetnx');
   const { db } = call.session;
@@ -77,9 +77,9 @@ const msetnxOfOneCoordinator: Handler = (call, args) => {
 };
 
 /**
- * Checks and writes all keys while other clients wait for them. They wait only until the writes
- * have begun, not for the disk. For a large request they wait until its writes are committed,
- * because it begins them in slices.
+ * Checks and writes all keys under slot locks. The locks are released once the writes have started,
+ * without waiting for the disk. A large request starts its writes in slices, so it holds the locks
+ * until they are committed.
  */
 function setNewTogether(call: Call, args: readonly Buffer[]): Later<Reply> {
   const { keys, values } = pairsOf(args, 'msetnx');

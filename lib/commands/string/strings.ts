@@ -1,7 +1,7 @@
 /**
- * Whole values: SET and GET in all their forms. What a write does, and on which condition, is an
- * update of `updates/`, applied where the key lives; a handler parses, asks, and shapes the answer
- * from the state before and after.
+ * GET, SET and their variants. The effect and conditions of a write are expressed as an `Update`
+ * (`model/strings/`), which the key's coordinator applies. A handler only parses the arguments,
+ * submits the update and builds the reply from the old and new state.
  */
 import { after, shaped } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
@@ -35,7 +35,7 @@ import { substringCommands } from './substrings.ts';
 
 type SetUpdate = Extract<Update, { kind: 'set' }>;
 
-/** What the key held, for a command that is a read too. */
+/** Replies with the key's previous value, and counts the access as a keyspace hit or miss. */
 function bytesBefore({ statistics }: Call): (result: UpdateResult) => Reply {
   return ({ before }) => {
     if (before === undefined) statistics.miss();
@@ -53,8 +53,8 @@ function oneIfApplied(result: UpdateResult): Reply {
 }
 
 /**
- * The reply is sent in the turn in which it comes, so it may be borrowed; EXEC keeps replies
- * longer.
+ * The value may be borrowed, because the reply is sent in the same tick. EXEC holds replies longer,
+ * so it needs a copy.
  */
 const get: Handler = (call, args) =>
   after(readValue(call, argument(args, 1), !call.batched), bytesOrNull);
@@ -69,7 +69,10 @@ const set: Handler = (call, args) => {
   return shaped(update(call, key, change), change.readsOld ? bytesBefore(call) : okIfApplied);
 };
 
-/** The options of SET, in any order; one form of expiry, which may be repeated, as in Redis. */
+/**
+ * Parses the options of SET in any order. As in Redis, an expiry option may be repeated but not
+ * mixed with another.
+ */
 function setUpdate(call: Call, args: readonly Buffer[]): SetUpdate {
   const options = new Options(args, 3);
   let condition: 'nx' | 'xx' | undefined;
@@ -92,7 +95,7 @@ function setUpdate(call: Call, args: readonly Buffer[]): SetUpdate {
 
 const readingOptions = ['nx', 'xx', 'get', 'keepttl'];
 
-/** A SET with an option that needs the old value is no plain write. */
+/** A SET with an option that depends on the old value is a read-modify-write, not a blind write. */
 function pathOfSet(args: readonly Buffer[]): AccessPath {
   for (let at = 3; at < args.length; at += 1) {
     if (readingOptions.some((word) => isWord(args[at], word))) return 'change';
@@ -100,7 +103,10 @@ function pathOfSet(args: readonly Buffer[]): AccessPath {
   return 'overwrite';
 }
 
-/** Reads one expiry option, or `word` (KEEPTTL, PERSIST); refuses a second, different one. */
+/**
+ * Parses one expiry option or `word` (KEEPTTL, PERSIST). Throws if it conflicts with an earlier
+ * one.
+ */
 function nextExpiry<T extends string>(
   options: Options,
   earlier: ExpiryOption | T | undefined,

@@ -1,4 +1,4 @@
-/** Parts of values: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
+/** Substring commands: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
 import { copied, emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, shaped } from '../../base/later.ts';
@@ -36,7 +36,7 @@ function lengthOf(shown: Visible | undefined): number {
 
 const strlen: Handler = (call, args) => after(lookUp(call, argument(args, 1), true), lengthOf);
 
-/** GETRANGE and SUBSTR: both ends inclusive, negative ones counted from the end. */
+/** GETRANGE and SUBSTR. Both indexes are inclusive, and negative indexes count from the end. */
 const getrange: Handler = (call, args) => {
   const first = clampedInteger(argument(args, 2));
   const last = clampedInteger(argument(args, 3));

@@ -1,6 +1,6 @@
 /**
- * What a command is told whose keys have to change together, where no node can do that: for good,
- * if none owns all of them, or as long as those that do are down.
+ * Errors for commands whose keys must be updated atomically when no node can do so. The condition
+ * is permanent if the keys have no common owner, and temporary if their common owners are down.
  */
 import { RedisError } from '../../base/errors.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
@@ -9,13 +9,16 @@ import { isOfFirstRelease } from '../forwarding/first-release.ts';
 import { argument } from '../protocol/arguments.ts';
 
 const ownersDown = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
-const tracked = 'ERR a connection that tracks contexts can run this only at an owner of its keys';
+const tracked = 'ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys';
 
 export function noOwnerOfAll(what: 'command' | 'function' | 'script'): string {
-  return `CROSSSLOT no node owns all keys of this ${what}: give them one {hash tag} in their names`;
+  return `CROSSSLOT no node owns all keys of this ${what}: use the same {hash tag} in their names`;
 }
 
-/** `text`: the error where no node owns all the keys, or members are too old to tell. */
+/**
+ * Throws the appropriate error. `text` is used if the keys have no common owner, or if some members
+ * are too old to run transactions.
+ */
 export function refuseApart({ ports, session }: Call, keys: readonly Key[], text: string): never {
   const names = keys.map(({ key }) => key);
   const isElsewhere = typeof ports.keyspace.units.nodeFor(session.db, names) === 'object';
@@ -25,7 +28,10 @@ export function refuseApart({ ports, session }: Call, keys: readonly Key[], text
   throw new RedisError(areDown ? ownersDown : text);
 }
 
-/** Refuses a transaction of which a command would be, because no owner of its key is there. */
+/**
+ * Rejects the whole transaction if one of its commands would fail because all owners of its key are
+ * down.
+ */
 export function refuseWithoutOwners(call: Call, queue: readonly QueuedCommand[]): void {
   for (const command of queue) {
     const keys = isOfFirstRelease(command) ? [] : command.entry.keysOf(command.args);
@@ -33,13 +39,16 @@ export function refuseWithoutOwners(call: Call, queue: readonly QueuedCommand[])
   }
 }
 
-/** Whether all owners of one of these keys are down, in a ring that runs units of work. */
+/**
+ * True if all owners of any of the keys are down. Always false if the ring does not support
+ * transactions.
+ */
 export function lackOwners({ ports, session }: Call, keys: readonly Buffer[]): boolean {
   if (!ports.cluster.members.allCan('units')) return false;
   return keys.some((key) => ports.keyspace.units.nodeFor(session.db, [key]) === 'several');
 }
 
-/** For a command that makes no sense key by key. */
+/** Creates a cross-shard fallback that always fails, for commands that cannot run key by key. */
 export function refusingApart(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   text: string,

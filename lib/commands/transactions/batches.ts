@@ -1,6 +1,6 @@
 /**
- * Where the commands of an EXEC run: as a unit of work at an owner of all their keys, which they
- * are sent to. Where there is none, they run one after the other (in-order.ts).
+ * Routes an EXEC. Its commands are forwarded to a node that owns all their keys and run there as
+ * one transaction. If there is no such node, they run sequentially without atomicity (in-order.ts).
  */
 import { after, type Later } from '../../base/later.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
@@ -18,7 +18,9 @@ import { Overwrites } from './overwrites.ts';
 import { runInside, untilTurnEnds, withFork, within } from './together.ts';
 import { haveChanged } from './versions.ts';
 
-/** `movesLeft`: how often it may go to new owners of the keys before it has begun. */
+/**
+ * `reroutesLeft` limits how often the batch may be rerouted to a new coordinator before it starts.
+ */
 export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Reply> {
   const { session, ports } = call;
   const { db, watched, queue, used } = batch;
@@ -27,7 +29,7 @@ export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Re
   const elsewhere = movesLeft > 0 ? () => execWhere(call, batch, movesLeft - 1) : undefined;
   if (node === 'several') return execApart(call, watched, queue, keys);
   if (call.settledHere || node === 'here') return execTogether(call, batch, elsewhere);
-  // What speaks of this node or this connection has to be run here.
+  // Commands that refer to this node or connection cannot be forwarded.
   if (session.contexts === undefined && queue.every(mayTravel)) {
     return delegateAll(call, node, watched, queue);
   }
@@ -38,16 +40,19 @@ export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Re
     : execApart(call, watched, queue, keys);
 }
 
-/** They say as whom later commands run, or what the client hears of them. */
+/** Commands that change the user or the client tracking state for later commands. */
 const termSetters = new Set(['auth', 'hello', 'client|tracking', 'client|caching']);
 
-/** Whether a command of this node has to run before one that a peer would run. */
+/** True if a local session command must take effect before a command that would be forwarded. */
 function setsTermsForRing(queue: readonly QueuedCommand[]): boolean {
   const at = queue.findIndex(({ entry }) => termSetters.has(entry.fullName));
   return at >= 0 && queue.slice(at).some(isOfRing);
 }
 
-/** What speaks of this node or this connection runs here, once the peer has run the rest. */
+/**
+ * Forwards the data commands to the peer, then runs the node- and connection-specific commands
+ * locally.
+ */
 async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch): Promise<Reply> {
   const reply = await send(call, peer, watched, queue.filter(isOfRing));
   if (!Array.isArray(reply)) return reply;
@@ -83,7 +88,7 @@ interface Batch {
   readonly db: number;
   readonly watched: readonly Watched[];
   readonly queue: readonly QueuedCommand[];
-  /** The keys of the queue. */
+  /** The keys of the queued commands. */
   readonly used: readonly Buffer[];
 }
 
@@ -91,7 +96,7 @@ function lookUpOf({ entry }: QueuedCommand): LookUp | undefined {
   return entry.row.looksUp;
 }
 
-/** All commands as one unit of work, unless something watched has changed. */
+/** Runs all commands as one transaction, unless a watched key has changed. */
 function execTogether(
   call: Call,
   { db, watched, queue, used }: Batch,
@@ -126,10 +131,10 @@ function execTogether(
 }
 
 /**
- * In order, as one batch, where no node can change all keys together: isolated among
- * read-modify-writes if one node is the first owner of all of them, else others may come between.
- * To hold slots here while waiting for other nodes, which do the same, would be a deadlock. Slots
- * do not depend on the db, so those of keys that were watched in another one are held too.
+ * Runs the commands in order when no node can update all keys atomically. If one node coordinates
+ * all keys, slot locks isolate the batch from other read-modify-writes. Otherwise other clients may
+ * interleave, because holding locks while waiting for nodes that do the same could deadlock. Slots
+ * are independent of the database, so keys watched in another database are locked too.
  */
 function execApart(
   call: Call,
@@ -141,7 +146,8 @@ function execApart(
   const { db } = session;
   if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
   refuseWithoutOwners(call, queue);
-  // Such a key would count as this node's, and units in the queue would wait for the held slots.
+  // Take no locks if a key has no live owner. It would be treated as local, and transactions in the
+  // queue would then wait for the locked slots.
   if (lackOwners(call, keys)) return answerOf(runBatch(call, watched, queue));
   const place = call.settledHere ? 'here' : coordinator.coordinatorOf(db, keys);
   if (place === 'here') {

@@ -1,5 +1,5 @@
 /**
- * The commands of an EXEC that is no unit of work. Its writes are started in one go, so that they
+ * Runs the commands of an EXEC that cannot be atomic. Its writes are started together, so that they
  * share a commit.
  */
 import { after, isLater, type Later } from '../../base/later.ts';
@@ -18,10 +18,12 @@ import { KeysInFlight } from '../session/in-flight.ts';
 import type { Watched } from '../session/session.ts';
 import { haveChanged } from './versions.ts';
 
-/** Commands of one EXEC that are started in one go; then other clients have a turn. */
+/** Number of commands that one EXEC starts before yielding to other clients. */
 const commandsPerSlice = 1000;
 
-/** Starts everything, unless something watched has changed (undefined). */
+/**
+ * Starts all commands and returns their pending replies, or undefined if a watched key has changed.
+ */
 export function runBatch(
   call: Call,
   watched: readonly Watched[],
@@ -34,8 +36,8 @@ export function runBatch(
 }
 
 /**
- * What only waits for the disk is handed on, so that others need not wait for it. A command waits
- * for those before it where it would on a connection of its own.
+ * Starts the commands with the same ordering rules as a pipeline. Replies that only await the disk
+ * are returned unresolved, so that other clients need not wait for them.
  */
 async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later<Reply>[]> {
   const { ports } = call;
@@ -55,7 +57,7 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
     const way = { path: entry.pathOf(args), changes: ports.cluster.wayChanges() };
     const keys = entry.keysOf(args);
     const turn = overlaps ? inFlight?.turnOf(way, keys) : undefined;
-    // Waited for here: what comes after the batch begins once all of it has.
+    // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (turn !== undefined) await turn;
     const reply = after(entry.run(call, args), (answer) =>
       budget.finish(budget.admitReplyOf(entry, answer)),
@@ -70,7 +72,7 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
   return replies;
 }
 
-/** The reply to EXEC. */
+/** Waits for the commands' replies and combines them into the reply to EXEC. */
 export async function answerOf(batch: Later<Later<Reply>[] | undefined>): Promise<Reply> {
   const replies = await batch;
   if (replies === undefined) return nullArray;
@@ -79,7 +81,7 @@ export async function answerOf(batch: Later<Later<Reply>[] | undefined>): Promis
   return uncertainAmong(answers) ?? answers.map((reply) => (reply instanceof NoReply ? ok : reply));
 }
 
-/** A write whose outcome is unknown makes that of the whole batch unknown. */
+/** If the outcome of any write is uncertain, so is the outcome of the whole batch. */
 function uncertainAmong(answers: readonly Reply[]): ErrorReply | undefined {
   return answers.find(
     (reply): reply is ErrorReply => reply instanceof ErrorReply && reply.code === 'uncertain',

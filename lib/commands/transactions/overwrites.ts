@@ -1,6 +1,7 @@
 /**
- * The keys that commands only overwrite. What those hold makes no difference, so a unit of work may
- * write them while most of their owners are away, as a plain SET does (`UnitNeeds.ignores`).
+ * Finds the keys that a transaction overwrites without reading. Their old values are irrelevant, so
+ * it may write them even while most of their owners are down, like a plain SET
+ * (`UnitNeeds.ignores`).
  */
 
 import { RedisError } from '../../base/errors.ts';
@@ -11,18 +12,21 @@ import type { Place } from '../../storage/records/place.ts';
 import type { QueuedCommand } from '../core/command.ts';
 import { isWord } from '../protocol/arguments.ts';
 
-/** Whether a command replaces its second key, whatever that holds. */
+/** By command name, tests whether a request overwrites its second key unconditionally. */
 const replacesTarget = new Map<string, (args: readonly Buffer[]) => boolean>([
   ['rename', () => true],
   ['copy', (args) => args.slice(3).some((word) => isWord(word, 'replace'))],
 ]);
 
-/** It may read keys that it does not name, or make later commands do so. */
+/** True if the command may read undeclared keys, or cause later commands to do so. */
 function readsOthers({ entry }: QueuedCommand): boolean {
   return entry.isScript || ['select', 'sort', 'sort_ro'].includes(entry.fullName);
 }
 
-/** The keys that are watched, or read before they are overwritten; undefined: any. */
+/**
+ * Returns the keys that are watched or are read before being overwritten. Undefined means that any
+ * key may be read.
+ */
 function keysReadBy(
   commands: readonly QueuedCommand[],
   watched: readonly Key[],
@@ -43,7 +47,10 @@ export class Overwrites {
   readonly #db: number;
   readonly #commands: () => readonly QueuedCommand[];
   readonly #watched: readonly Key[];
-  /** undefined: `ignores` has not been asked, so every key was read from R owners. */
+  /**
+   * Undefined until `ignores` is first called, which means that every key so far was read from R
+   * owners.
+   */
   #found: { readonly read: ReadonlySet<string> | undefined } | undefined;
 
   constructor(db: number, commands: () => readonly QueuedCommand[], watched: readonly Key[] = []) {
@@ -57,9 +64,15 @@ export class Overwrites {
     return db === this.#db && this.#found.read?.has(hashableKey(key)) === false;
   };
 
-  /** This command has failed. If it was to overwrite a key, those behind it would read that. */
+  /**
+   * Aborts the transaction if a blind write failed, because later commands would see a value that
+   * may not come from a quorum.
+   */
   failed({ entry, args }: QueuedCommand, { text }: ErrorReply): void {
     if (this.#found === undefined || entry.pathOf(args) !== 'overwrite') return;
-    throw new RedisError(`CLUSTERDOWN owners are away, and a write has failed: ${text}`);
+    throw new RedisError(
+      'CLUSTERDOWN the transaction was aborted because a write failed while owners are ' +
+        `down: ${text}`,
+    );
   }
 }

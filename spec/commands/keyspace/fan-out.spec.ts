@@ -24,9 +24,9 @@ function bytes(words: readonly string[]): Buffer[] {
   return words.map((word) => Buffer.from(word));
 }
 
-describe('a request with very many keys', () => {
+describe('multi-key requests with thousands of keys', () => {
   for (const late of [false, true]) {
-    it(`is answered as a small one${late ? ', also by a disk' : ''}`, async () => {
+    it(`returns the same replies for large requests as for small ones${late ? ', with asynchronous storage' : ''}`, async () => {
       const frame = new Frame();
       frame.coordinator.late = late;
       const session = frame.connect();
@@ -41,7 +41,7 @@ describe('a request with very many keys', () => {
     });
   }
 
-  it('writes each key once, however often MSET names it', async () => {
+  it('writes a key only once when MSET repeats it', async () => {
     const frame = new Frame();
     const { coordinator } = frame;
     const update = coordinator.update.bind(coordinator);
@@ -58,7 +58,7 @@ describe('a request with very many keys', () => {
   });
 
   for (const [name, args] of Object.entries(requests)) {
-    it(`does not overlap: ${name}`, () => {
+    it(`does not run a large ${name} concurrently with other commands of its connection`, () => {
       const frame = new Frame();
       const session = frame.connect();
       const overlaps = (...words: string[]) => frame.dispatcher.overlaps(session, bytes(words));
@@ -66,7 +66,7 @@ describe('a request with very many keys', () => {
       expect(overlaps(name, 'k', 'v')).to.equal(name !== 'msetnx');
     });
 
-    it(`lets others run in between: ${name}`, async () => {
+    it(`serves other clients while a large ${name} is running`, async () => {
       const frame = new Frame();
       frame.units.isOff = true;
       const [session, other] = [frame.connect(), frame.connect()];
@@ -78,7 +78,7 @@ describe('a request with very many keys', () => {
     });
   }
 
-  it('has at most a slice of its keys in hand', async () => {
+  it('has at most one slice of keys in flight at a time', async () => {
     const frame = new Frame();
     frame.coordinator.late = true;
     const reply = frame.start(frame.connect(), 'del', ...keys);
@@ -87,7 +87,7 @@ describe('a request with very many keys', () => {
     expect(frame.coordinator.asked.length).to.equal(count);
   });
 
-  it('keeps its bytes, which its client may overwrite meanwhile', async () => {
+  it('copies the arguments, so that the input buffer can be reused while the request runs', async () => {
     const frame = new Frame();
     const session = frame.connect();
     const args = bytes(pairs);
@@ -98,7 +98,7 @@ describe('a request with very many keys', () => {
     expect(await frame.run(session, 'GET', keys.at(-1) ?? '')).to.equal(`${keys.at(-1)}!`);
   });
 
-  it('is UNCERTAIN when only some of its keys were refused, in whichever slice', async () => {
+  it('replies UNCERTAIN when only some keys are rejected, regardless of their slice', async () => {
     for (const refused of [keys.slice(0, 1), keys.slice(-1), keys.slice(10, -10)]) {
       const frame = new Frame();
       for (const key of refused) frame.coordinator.refuse.set(key, new RedisError('MISCONF full'));
@@ -108,13 +108,13 @@ describe('a request with very many keys', () => {
     }
   });
 
-  it('is refused as a whole when all of its keys were', async () => {
+  it('returns the original error when every key is rejected', async () => {
     const frame = new Frame();
     for (const key of keys) frame.coordinator.refuse.set(key, new RedisError('MISCONF full'));
     expect(await frame.run(frame.connect(), 'mset', ...pairs)).to.equal('-MISCONF full');
   });
 
-  it('inside EXEC ends before the next command starts', async () => {
+  it('completes a large request inside EXEC before starting the next command', async () => {
     const frame = new Frame();
     frame.coordinator.late = true;
     const session = frame.connect();
@@ -130,7 +130,7 @@ describe('a request with very many keys', () => {
   });
 
   for (const command of ['msetnx', 'exec']) {
-    it(`holds the keys until ${command} has begun its last write, beside older members`, async () => {
+    it(`keeps the keys locked until ${command} has started its last write, in a ring with older nodes`, async () => {
       const frame = new Frame();
       frame.units.isOff = true;
       frame.ports.cluster.members.allCan = () => false;

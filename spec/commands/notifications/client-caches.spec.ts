@@ -12,8 +12,11 @@ const caching: Caching = {
   next: undefined,
 };
 
-describe('clients that keep what they have read', () => {
-  /** A node whose peer takes its time, and how many clients it was told of. */
+describe('client-side caching', () => {
+  /**
+   * Creates a node whose mock peer records each announced subscriber count and confirms it only on
+   * demand.
+   */
   function nodeWithPeer() {
     const frame = new Frame();
     const told: { readonly clients: number; readonly taken: Deferred<void> }[] = [];
@@ -29,12 +32,12 @@ describe('clients that keep what they have read', () => {
     });
     const client = () => {
       frame.connect();
-      return frame.clients.at(-1) ?? expect.fail('nobody is connected');
+      return frame.clients.at(-1) ?? expect.fail('no client is connected');
     };
     return { frame, told, client, caches: frame.dispatcher.notifier.caches };
   }
 
-  it('are all told of changes from the answer on, the second as the first', async () => {
+  it('enables tracking for concurrent clients only after the peer confirms the subscription', async () => {
     const { told, client, caches } = nodeWithPeer();
     const answers = [caches.begin(client(), caching), caches.begin(client(), caching)];
     let count = 0;
@@ -46,7 +49,7 @@ describe('clients that keep what they have read', () => {
     expect(count).to.equal(2);
   });
 
-  it('in broadcast mode hear of what changes together in one message for each prefix', async () => {
+  it('batches the changes of a transaction into one invalidation per prefix in broadcast mode', async () => {
     const frame = new Frame();
     const [reader, other] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX b: PREFIX a: NOLOOP']) {
@@ -64,7 +67,7 @@ describe('clients that keep what they have read', () => {
     ]);
   });
 
-  it('in broadcast mode do not hear of keys that the node forgets for lack of room', async () => {
+  it('does not notify broadcast clients of keys evicted from the tracking table', async () => {
     const frame = new Frame();
     const [listener, reader] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST']) await frame.run(listener, line);
@@ -76,7 +79,7 @@ describe('clients that keep what they have read', () => {
     expect(told).to.deep.equal([[], [['invalidate', ['a']]]]);
   });
 
-  it('leave nothing behind, though they go before their peers know of them', async () => {
+  it('unsubscribes from peers even if a client disconnects before the subscription is confirmed', async () => {
     const { frame, told, client, caches } = nodeWithPeer();
     const [first, second] = [client(), client()];
     void caches.begin(first, caching);
@@ -92,7 +95,7 @@ describe('clients that keep what they have read', () => {
     expect(caches.isOn).to.equal(false);
   });
 
-  it('with NOLOOP hear of the next change of what they have written and read at once', async () => {
+  it('keeps tracking a key that a NOLOOP client wrote and read in one transaction', async () => {
     const frame = new Frame();
     const [reader, other] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON NOLOOP', 'MULTI', 'SET x 1', 'GET x']) {
@@ -104,7 +107,7 @@ describe('clients that keep what they have read', () => {
     expect(frame.clients[0]?.messages).to.deep.equal([['invalidate', ['x']]]);
   });
 
-  it('are forgotten when they have gone, though what they have read never changes', async () => {
+  it('drops disconnected readers of a key that never changes', async () => {
     const frame = new Frame();
     const read = async () => {
       const reader = frame.connect();
@@ -122,7 +125,7 @@ describe('clients that keep what they have read', () => {
     [2, []],
     [3, [['tracking-redir-broken', 2]]],
   ] as const) {
-    it(`hear in RESP${protocol} of a listener that has gone: ${told.length} times`, async () => {
+    it(`sends tracking-redir-broken in RESP${protocol} ${told.length} times when the redirect target is gone`, async () => {
       const frame = new Frame();
       const [reader] = [frame.connect(), frame.connect()];
       await frame.run(reader, `HELLO ${protocol}`);

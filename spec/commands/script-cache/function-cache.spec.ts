@@ -12,7 +12,7 @@ class CountedSearches extends MemoryCoordinator {
   }
 }
 
-describe('the function libraries that a node knows', () => {
+describe('FunctionCache', () => {
   const time = new ManualTime();
   let ring: CountedSearches;
   let functions: FunctionCache;
@@ -33,7 +33,7 @@ describe('the function libraries that a node knows', () => {
 
   const names = async () => [...(await functions.read(ring, time)).keys()].sort();
 
-  it('are searched for among all keys only if the ring counts others than those known', async () => {
+  it('scans for libraries only when the key count differs from the number of known libraries', async () => {
     expect([await names(), ring.searches]).to.deep.equal([[], 0]);
     await store('a', '1');
     functions.changed(['a']);
@@ -47,7 +47,7 @@ describe('the function libraries that a node knows', () => {
     expect([await names(), ring.searches]).to.deep.equal([['c'], 2]);
   });
 
-  it('are read however long that takes', async () => {
+  it('applies no time limit when loading a stored library', async () => {
     const source =
       "#!lua name=a\nfor i = 1, 1e6 do end redis.register_function('a', function() end)";
     const value = { kind: 'set', bytes: Buffer.from(source), expireAtMs: 0 } as const;
@@ -57,7 +57,7 @@ describe('the function libraries that a node knows', () => {
     expect([...(await functions.read(ring, hurried)).keys()]).to.deep.equal(['a']);
   });
 
-  it('are not searched for by a call of a known function, whatever the ring counts', async () => {
+  it('does not scan for libraries when a known function is called, even if the key count differs', async () => {
     await store('a', '1');
     await store('b', '1');
     functions.changed(['a']);
@@ -69,7 +69,7 @@ describe('the function libraries that a node knows', () => {
     expect(ring.searches).to.equal(1);
   });
 
-  it('are compiled once, and anew when their code has changed', async () => {
+  it('recompiles a library only when its source has changed', async () => {
     await store('a', '1');
     const first = (await functions.read(ring, time)).get('a');
     expect((await functions.read(ring, time)).get('a')).to.equal(first);
@@ -77,7 +77,7 @@ describe('the function libraries that a node knows', () => {
     expect((await functions.read(ring, time)).get('a')?.source.toString()).to.include("'2'");
   });
 
-  it('do not count as current if they changed while they were read', async () => {
+  it('does not cache libraries that changed while they were being loaded', async () => {
     ring.late = true;
     const reading = functions.read(ring, time);
     expect(functions.read(ring, time)).to.equal(reading);

@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import { evaluatedMax, ScriptCache } from '../../../lib/commands/script-cache/script-cache.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
 
-describe('the scripts that a node knows', () => {
+describe('ScriptCache', () => {
   const source = Buffer.from('return 1');
 
-  it('are compiled once, however often and in whatever way they come', () => {
+  it('compiles a script once, whether it comes from EVAL, SCRIPT LOAD or a peer', () => {
     const scripts = new ScriptCache();
     const script = scripts.take(source, 'evaluated');
     for (const how of ['evaluated', 'loaded', 'evaluated', 'loaded'] as const) {
@@ -16,7 +16,7 @@ describe('the scripts that a node knows', () => {
     expect([scripts.count, scripts.bytes]).to.deep.equal([1, source.length]);
   });
 
-  it('stay when they were loaded, and else while they are among the last in use', () => {
+  it('keeps SCRIPT LOAD scripts and evicts the least recently used EVAL scripts', () => {
     const scripts = new ScriptCache();
     const loaded = scripts.take(source, 'loaded');
     const used = scripts.take(Buffer.from('return 2'), 'evaluated');
@@ -29,7 +29,7 @@ describe('the scripts that a node knows', () => {
     expect(known).to.deep.equal([loaded, used, undefined]);
   });
 
-  it('are also those that clients have had run at other members, if they can be run', () => {
+  it('finds a script that was forwarded to another member, provided that it compiles', () => {
     const scripts = new ScriptCache();
     scripts.keepSource(source);
     const name = sha1(source);

@@ -9,7 +9,7 @@ const redisRows = readFileSync(join(root, 'spec/commands/server/redis-7-rows.txt
   .split('\n')
   .filter((line) => line !== '' && !line.startsWith('#'));
 
-/** Ten fields as the fixture writes them. */
+/** Formats a COMMAND INFO entry as a line of the fixture file. */
 function rowText(fields: unknown): string {
   const [name, arity, flags, first, last, step, categories, tips, specs] = fields as unknown[];
   const sorted = (words: unknown): string => [...(words as string[])].sort().join(' ');
@@ -45,30 +45,30 @@ describe('COMMAND INFO', () => {
   const session = frame.connect();
   for (const line of redisRows) {
     const [name = ''] = line.split(';');
-    it(`tells of ${name} what Redis 7.0.15 tells`, () => {
+    it(`describes ${name} exactly as Redis 7.0.15 does`, () => {
       const [row] = frame.now(session, `command info ${name}`) as unknown[];
       expect(rowText(row)).to.equal(line);
     });
   }
 
-  it('answers null for what it does not know', () => {
+  it('returns null for unknown commands', () => {
     expect(frame.now(session, 'command info nothing get|x')).to.deep.equal([null, null]);
   });
 
-  it('puts subcommands into their parent, with full names', () => {
+  it('lists subcommands under their parent by full name', () => {
     const [config] = frame.now(session, 'command info config') as unknown[][];
     const names = ((config?.[9] ?? []) as string[][]).map(([name]) => name);
     expect(names).to.include.members(['config|get', 'config|set']);
   });
 
-  it('makes sets of flags, categories and tips in RESP3', () => {
+  it('returns flags, categories and tips as sets in RESP3', () => {
     const [get] = frame.start(session, 'command info get') as Reply[][];
     expect(get?.[2]).to.be.instanceOf(SetReply);
     expect(get?.[6]).to.be.instanceOf(SetReply);
     expect(get?.[7]).to.be.instanceOf(SetReply);
   });
 
-  it('tells of every command when none is named', () => {
+  it('describes every command when called without names', () => {
     const count = frame.now(session, 'command count');
     expect(frame.now(session, 'command')).to.have.length(Number(count));
     expect(frame.now(session, 'command info')).to.have.length(Number(count));
@@ -97,7 +97,7 @@ describe('COMMAND', () => {
     ['command list filterby foo x', '-ERR syntax error'],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}'`, () => {
+    it(`rejects '${line}'`, () => {
       expect(frame.now(session, line)).to.equal(text);
     });
   }
@@ -117,7 +117,7 @@ describe('COMMAND', () => {
     expect(frame.now(session, 'command list')).to.include('get').and.include('config|get');
   });
 
-  it('DOCS gives redis-cli what its hints are made of', () => {
+  it('DOCS returns the fields that redis-cli needs for its hints', () => {
     const docs = frame.now(session, 'command docs ping no-such') as Record<string, unknown>;
     expect(docs).to.deep.equal({
       ping: {

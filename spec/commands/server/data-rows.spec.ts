@@ -5,8 +5,8 @@ import { bitmapCommands } from '../../../lib/commands/string/bits.ts';
 import { stringCommands } from '../../../lib/commands/string/strings.ts';
 
 /**
- * What COMMAND INFO and COMMAND DOCS of Redis 7.0.15 say of these commands: name, group, since,
- * arity, first:last:step of the keys, flags. Cluster clients find the keys of a request by it.
+ * COMMAND INFO and COMMAND DOCS output of Redis 7.0.15: name, group, since, arity, key positions
+ * (first:last:step) and flags. Cluster clients use it to find the keys of a request.
  */
 const redisRows = `
 append string 2.0.0 3 1:1:1 denyoom,fast,write
@@ -82,10 +82,10 @@ function rowText(name: string, { group, since, arity, keys, flags }: Command): s
   return `${name} ${group} ${since} ${arity} ${first}:${last}:${step} ${words}`;
 }
 
-describe('the rows of the data commands', () => {
+describe('command table entries for strings, bitmaps and keys', () => {
   const rows = [...stringCommands, ...bitmapCommands, ...keyCommands];
 
-  it('say what Redis says of its commands', () => {
+  it('matches the group, version, arity, key positions and flags that Redis reports', () => {
     const ours = rows.flatMap((row) => [
       rowText(row.name, row),
       ...(row.subcommands ?? []).map((part) => rowText(`${row.name}|${part.name}`, part)),
@@ -93,7 +93,7 @@ describe('the rows of the data commands', () => {
     expect(ours.sort()).to.deep.equal(redisRows);
   });
 
-  it('let only commands overlap that treat each key for itself', () => {
+  it('allows concurrent pipelined execution only for commands that handle each key independently', () => {
     const alone = rows.filter((row) => row.overlaps !== true && row.subcommands === undefined);
     expect(alone.map(({ name }) => name).sort()).to.deep.equal([
       'bitop',

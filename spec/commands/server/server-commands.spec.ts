@@ -17,14 +17,14 @@ describe('INFO', () => {
   const usual =
     'Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Keyspace Dynamo';
 
-  it('shows the usual sections, a blank line between them', async () => {
+  it('returns the default sections, separated by blank lines', async () => {
     const text = await info('info');
     expect(titles(text).join(' ')).to.equal(usual);
     expect(text.split('\r\n\r\n').length).to.equal(usual.split(' ').length);
     expect(await info('INFO Default')).to.contain('# Keyspace');
   });
 
-  it('shows the sections asked for, in the order of the table', async () => {
+  it('returns the requested sections in the standard order', async () => {
     expect(titles(await info('info keyspace SERVER'))).to.deep.equal(['Server', 'Keyspace']);
     expect(titles(await info('info all'))).to.include('Commandstats');
     expect(titles(await info('info everything'))).to.include('Commandstats');
@@ -64,14 +64,14 @@ describe('INFO', () => {
     `node_id:${'1'.repeat(40)}`,
   ];
   for (const field of fields) {
-    it(`has the line ${field}`, async () => {
+    it(`includes the line ${field}`, async () => {
       expect(await info('info')).to.contain(`\r\n${field}\r\n`);
     });
   }
 });
 
 describe('INFO keyspace', () => {
-  it('has a line for every database that holds something', async () => {
+  it('has a line for every non-empty database', async () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(await frame.run(session, 'info keyspace')).to.equal('# Keyspace\r\n');
@@ -84,7 +84,7 @@ describe('INFO keyspace', () => {
 });
 
 describe('CONFIG', () => {
-  it('GET answers every directive that a pattern matches, each once', () => {
+  it('GET returns each directive that matches any pattern exactly once', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'config get MAXC* maxclients')).to.deep.equal({
@@ -94,7 +94,7 @@ describe('CONFIG', () => {
     expect(frame.now(session, 'config get *')).to.include({ port: '6379', databases: '16' });
   });
 
-  it('GET knows the names of Redis that clients look for', () => {
+  it('GET supports the Redis directives that clients query', () => {
     const frame = new Frame();
     const session = frame.connect();
     const names =
@@ -104,7 +104,7 @@ describe('CONFIG', () => {
     expect(frame.now(session, `config get ${names}`)).to.have.all.keys(names.split(' '));
   });
 
-  it('SET changes several directives or none', () => {
+  it('SET changes several directives atomically', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'config set maxclients 7 TIMEOUT 9')).to.equal('+OK');
@@ -118,7 +118,7 @@ describe('CONFIG', () => {
     expect(frame.settings.number('maxclients')).to.equal(7);
   });
 
-  it('SET takes a constant for what it is, and says so when it should be another', () => {
+  it('SET accepts the current value of a fixed directive and rejects any other', () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'config', 'set', 'save', '')).to.equal('+OK');
@@ -140,7 +140,7 @@ describe('CONFIG', () => {
     ['config rewrite', '-ERR The server is running without a config file'],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}'`, () => {
+    it(`rejects '${line}'`, () => {
       const frame = new Frame();
       expect(frame.now(frame.connect(), line)).to.equal(text);
     });
@@ -148,7 +148,7 @@ describe('CONFIG', () => {
 });
 
 describe('server commands', () => {
-  it('TIME and ROLE answer as Redis does', async () => {
+  it('TIME and ROLE reply as in Redis', async () => {
     const frame = new Frame();
     const session = frame.connect();
     await frame.time.advance(7);
@@ -156,7 +156,7 @@ describe('server commands', () => {
     expect(frame.now(session, 'role')).to.deep.equal(['master', 0, []]);
   });
 
-  it('SHUTDOWN begins the clean stop and answers nothing', () => {
+  it('SHUTDOWN starts a graceful shutdown and sends no reply', () => {
     for (const line of ['shutdown', 'shutdown nosave', 'SHUTDOWN NOSAVE NOW FORCE']) {
       const frame = new Frame();
       const session = frame.connect();
@@ -165,7 +165,7 @@ describe('server commands', () => {
     }
   });
 
-  it('SHUTDOWN with words that contradict each other does nothing', () => {
+  it('SHUTDOWN rejects unknown or conflicting options', () => {
     const frame = new Frame();
     const session = frame.connect();
     for (const line of ['shutdown foo', 'shutdown save nosave', 'shutdown abort now']) {
@@ -175,7 +175,7 @@ describe('server commands', () => {
     expect(frame.shutdowns).to.equal(0);
   });
 
-  it('DEBUG is refused unless the conf allows it', () => {
+  it('DEBUG is rejected unless enable-debug-command allows it', () => {
     const frame = new Frame();
     expect(frame.now(frame.connect(), 'debug sleep 0')).to.match(
       /^-ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you/,
@@ -183,7 +183,7 @@ describe('server commands', () => {
   });
 
   for (const allowed of ['yes', 'local']) {
-    it(`DEBUG SLEEP answers after its time (enable-debug-command ${allowed})`, async () => {
+    it(`DEBUG SLEEP replies after the given delay (enable-debug-command ${allowed})`, async () => {
       const frame = new Frame();
       frame.settings.give('enable-debug-command', [allowed]);
       const session = frame.connect();
@@ -197,13 +197,13 @@ describe('server commands', () => {
   }
 
   for (const line of ['sentinel masters', 'swapdb 0 1', 'lolwut']) {
-    it(`does not know '${line}'`, () => {
+    it(`rejects '${line}' as an unknown command`, () => {
       const frame = new Frame();
       expect(frame.now(frame.connect(), line)).to.match(/^-ERR unknown command/);
     });
   }
 
-  it('says why it does not know SWAPDB', () => {
+  it('explains why SWAPDB is unsupported', () => {
     const frame = new Frame();
     expect(frame.now(frame.connect(), 'SWAPDB 0 1')).to.contain('(databases cannot be swapped: ');
   });

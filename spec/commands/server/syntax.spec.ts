@@ -2,7 +2,10 @@ import { expect } from 'chai';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { parseSyntax, type SyntaxArgument } from '../../../lib/commands/server/syntax.ts';
 
-/** The tree written back: `?` optional, `*` multiple, `*GET` with GET before each, `(a|b)` one of. */
+/**
+ * Formats an argument tree compactly: `?` is optional, `*` is repeatable, `*GET` repeats the token
+ * GET before each value, and `(a|b)` is a choice.
+ */
 function written(argument: SyntaxArgument): string {
   const { name, type, token, optional, multiple, repeatsToken, parts = [] } = argument;
   const inner =
@@ -34,14 +37,14 @@ const cases = [
   ['<ip:port | [ID client-id]>', '(ip:port|ID:client-id?)'],
 ] as const;
 
-describe('syntax', () => {
+describe('command syntax parser', () => {
   for (const [syntax, tree] of cases) {
-    it(`reads '${syntax}'`, () => {
+    it(`parses '${syntax}'`, () => {
       expect(parseSyntax(syntax).map(written).join(' ')).to.equal(tree);
     });
   }
 
-  it('reads every row of the table, brackets and all', () => {
+  it('parses the syntax of every command without leaving any brackets', () => {
     for (const row of commandTable.flatMap((parent) => [parent, ...(parent.subcommands ?? [])])) {
       const text = parseSyntax(row.syntax).map(written).join(' ');
       expect(text, row.name).not.to.match(/[[\]<>]/);

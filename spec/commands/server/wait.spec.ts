@@ -5,7 +5,7 @@ import { writtenKeysMax } from '../../../lib/commands/session/written-keys.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('WAIT', () => {
-  it('answers the replicas of a write where there was none', async () => {
+  it('returns N - 1 when the connection has written nothing', async () => {
     for (const n of [1, 3]) {
       const frame = new Frame({ n });
       expect(await frame.run(frame.connect(), 'wait 0 0')).to.equal(n - 1);
@@ -14,7 +14,7 @@ describe('WAIT', () => {
     }
   });
 
-  it('answers the fewest replicas that hold a key this connection wrote', async () => {
+  it('returns the lowest replica count among the keys that the connection wrote', async () => {
     const frame = new Frame({ n: 3 });
     const [session, other] = [frame.connect(), frame.connect()];
     for (const [key, count] of Object.entries({ a: 3, b: 2, c: 1 })) {
@@ -31,7 +31,7 @@ describe('WAIT', () => {
     ['TIMEOUT', 0],
     ['ERROR', '-UNBLOCKED client unblocked via CLIENT UNBLOCK'],
   ] as const) {
-    it(`ends by CLIENT UNBLOCK ${reason}, and CLIENT LIST shows that it waits`, async () => {
+    it(`shows as blocked in CLIENT LIST and is interrupted by CLIENT UNBLOCK ${reason}`, async () => {
       const frame = new Frame();
       const [waiting, other] = [frame.connect(), frame.connect()];
       const reply = frame.run(waiting, 'wait 1 1000');
@@ -56,7 +56,7 @@ describe('WAIT', () => {
   ];
   for (const line of writes) {
     for (const mode of ['plain', 'tracked', 'batched', 'at a peer']) {
-      it(`counts '${line}', ${mode}`, async () => {
+      it(`tracks the replication of '${line}' (${mode})`, async () => {
         const frame = new Frame({ n: 3 });
         const session = frame.connect();
         await frame.run(frame.connect(), 'SET x v');
@@ -76,7 +76,7 @@ describe('WAIT', () => {
     }
   }
 
-  it('asks again until there are enough, and then only once more', async () => {
+  it('polls until enough replicas hold the write, and then stops tracking it', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -89,14 +89,14 @@ describe('WAIT', () => {
     await frame.time.advance(200);
     expect(await reply).to.equal(2);
     expect(frame.time.pendingTimers).to.equal(0);
-    // All hold it, so no node is asked any more; the next write of the key is another matter.
+    // The write reached all replicas, so they are not polled again until the key is rewritten.
     frame.coordinator.held.set('k', 1);
     expect(await frame.run(session, 'wait 0 0')).to.equal(2);
     await frame.run(session, 'SET k w');
     expect(await frame.run(session, 'wait 0 0')).to.equal(0);
   });
 
-  it('asks once a second where an owner stays away', async () => {
+  it('backs off to one poll per second while an owner is down', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -115,7 +115,7 @@ describe('WAIT', () => {
     expect(questions).to.be.within(29, 31);
   });
 
-  it('answers what it knows when the time is up, though a question is not answered', async () => {
+  it('returns the known replica count on timeout, even if a poll is still pending', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -127,7 +127,7 @@ describe('WAIT', () => {
     expect(frame.time.pendingTimers).to.equal(0);
   });
 
-  it('counts one member where the others cannot be asked', async () => {
+  it('counts only one copy when the other owners are unreachable', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -135,7 +135,7 @@ describe('WAIT', () => {
     expect(await frame.run(session, 'wait 0 0')).to.equal(0);
   });
 
-  it('goes by slots for keys beyond those that it remembers, until all members hold them', async () => {
+  it('tracks writes by slot once the key limit is exceeded, until they are fully replicated', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     const waited = async (): Promise<unknown> => {
@@ -147,7 +147,7 @@ describe('WAIT', () => {
     for (let at = 0; at <= writtenKeysMax; at += 1) await frame.run(session, `SET k${at} v`);
     frame.coordinator.held.set(`k${writtenKeysMax}`, 2);
     expect(await waited()).to.equal(1);
-    // Its slot has been seen at all members, but not since this write.
+    // The slot was confirmed on all members, but before this write.
     await frame.run(session, 'SET late v');
     frame.coordinator.held.clear();
     frame.coordinator.held.set('late', 2);
@@ -159,7 +159,7 @@ describe('WAIT', () => {
     expect(await waited()).to.equal(2);
   });
 
-  it('asks singly only about those of many keys that their slots leave open', async () => {
+  it('polls individual keys of a large write set only if the slot check is inconclusive', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     for (let at = 0; at < 500; at += 1) await frame.run(session, `SET k${at} v`);
@@ -173,14 +173,14 @@ describe('WAIT', () => {
     expect(questions).to.equal(1);
   });
 
-  it('remembers no keys that are long together', async () => {
+  it('does not track keys individually when their total size exceeds the limit', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, `SET ${'k'.repeat(300_000)} v`);
     expect(await frame.run(session, 'wait 0 0')).to.equal(1);
   });
 
-  it('ends when its connection has', async () => {
+  it('stops waiting when the client disconnects', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -194,7 +194,7 @@ describe('WAIT', () => {
     expect(frame.time.pendingTimers).to.equal(0);
   });
 
-  it('does not wait for ever for a client whose input has ended', async () => {
+  it('does not wait indefinitely for a client that has half-closed its connection', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     await frame.run(session, 'SET k v');
@@ -209,7 +209,7 @@ describe('WAIT', () => {
     expect([session.closing, frame.time.pendingTimers]).to.deep.equal([true, 0]);
   });
 
-  it('takes its time for more than there are, but not for ever', async () => {
+  it('waits out the timeout when more replicas are requested than exist, unless it is 0', async () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(await frame.run(session, 'wait 1 0')).to.equal(0);
@@ -222,7 +222,7 @@ describe('WAIT', () => {
     expect(frame.time.pendingTimers).to.equal(0);
   });
 
-  it('does not wait inside EXEC', async () => {
+  it('does not block inside EXEC', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -236,7 +236,7 @@ describe('WAIT', () => {
     ['wait 1 -1', '-ERR timeout is negative'],
   ] as const;
   for (const [line, text] of refusals) {
-    it(`refuses '${line}'`, async () => {
+    it(`rejects '${line}'`, async () => {
       const frame = new Frame();
       expect(await frame.run(frame.connect(), line)).to.equal(text);
     });

@@ -1,6 +1,6 @@
 /**
- * The order of a connection's commands over a ring, where ways differ in speed: a coordinator whose
- * reads, overwrites and changes each go in a line of their own, against one that is done at once.
+ * Tests per-connection command ordering in a ring, where access paths differ in latency. A mock
+ * coordinator with a separate delayed queue for each path is compared with a synchronous one.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -15,7 +15,10 @@ function words(line: string): Buffer[] {
   return line.split(' ').map((word) => Buffer.from(word));
 }
 
-/** As a connection does: starts what may start, waits for all earlier replies where it may not. */
+/**
+ * Pipelines commands as a connection does: a command that may not overlap waits for all earlier
+ * replies.
+ */
 async function pipeline(frame: Frame, session: Session, lines: readonly string[]) {
   const replies: Later<Reply>[] = [];
   for (const line of lines) {
@@ -26,7 +29,9 @@ async function pipeline(frame: Frame, session: Session, lines: readonly string[]
   return (await Promise.all(replies)).map(plain);
 }
 
-/** Each path is a line; how many turns the next operation takes comes from `turns`. */
+/**
+ * Simulates one FIFO queue per access path. `ticks` gives the delay of each successive operation.
+ */
 function lines(turns: readonly number[]): (path: AccessPath) => PromiseLike<void> {
   const ends = new Map<AccessPath, Promise<void>>();
   let next = 0;
@@ -41,7 +46,7 @@ function lines(turns: readonly number[]): (path: AccessPath) => PromiseLike<void
   };
 }
 
-/** In this turn of the event loop. */
+/** True if the reply settles within the current event-loop tick. */
 async function isSettled(reply: Later<Reply>): Promise<boolean> {
   let settled = false;
   outcomeOf(
@@ -75,8 +80,8 @@ const command = fc.oneof(
   two.map(([k, l]) => `MSETNX ${k} 3 ${l} 4`),
 );
 
-describe('commands of one connection over a ring', () => {
-  it('answer as if they had run one after another', async () => {
+describe('pipelined commands in a ring', () => {
+  it('returns the same replies as sequential execution', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(command, { minLength: 2, maxLength: 12 }),
@@ -130,7 +135,7 @@ describe('commands of one connection over a ring', () => {
     ['GET k', 'RENAME a b', false],
   ];
   for (const [first, second, together] of pairs) {
-    const title = together ? 'may be in flight with' : 'is not overtaken by';
+    const title = together ? 'may run concurrently with' : 'is not overtaken by';
     it(`'${first}' ${title} '${second}'`, async () => {
       const frame = new Frame({ n: 3 });
       const session = frame.connect();
@@ -154,7 +159,7 @@ describe('commands of one connection over a ring', () => {
     });
   }
 
-  it('let those on other keys pass while they wait', async () => {
+  it('runs commands on other keys while a command waits for its key', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
@@ -170,7 +175,7 @@ describe('commands of one connection over a ring', () => {
     expect(answers).to.deep.equal(['+OK', 'v', ['v', null], null, '+OK']);
   });
 
-  it('take up a bounded room while they wait', async () => {
+  it('limits the memory held by waiting commands', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
@@ -187,11 +192,11 @@ describe('commands of one connection over a ring', () => {
   });
 
   const slow: readonly (readonly [what: string, line: string, most: number])[] = [
-    ['long ones', `MSET ${'k v '.repeat(500).trim()}`, 20],
-    ['units of work', 'HSET k field value', 400],
+    ['large commands', `MSET ${'k v '.repeat(500).trim()}`, 20],
+    ['transactions', 'HSET k field value', 400],
   ];
   for (const [what, line, most] of slow) {
-    it(`begin no more ${what} than the ring gets through in time`, async () => {
+    it(`limits the number of ${what} in flight, so that they do not time out`, async () => {
       const frame = new Frame({ n: 3 });
       const session = frame.connect();
       const gate = new Deferred<void>();
@@ -207,7 +212,7 @@ describe('commands of one connection over a ring', () => {
     });
   }
 
-  it('get through a long line without running out of stack', async () => {
+  it('drains 10,000 dependent commands without overflowing the stack', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
@@ -221,7 +226,7 @@ describe('commands of one connection over a ring', () => {
     expect(plain((await Promise.all(replies)).at(-1) as Reply)).to.equal(5000);
   });
 
-  it('wait for one that CLIENT PAUSE holds up', async () => {
+  it('holds a read behind a write that CLIENT PAUSE has blocked', async () => {
     const frame = new Frame({ n: 3 });
     const [session, other] = [frame.connect(), frame.connect()];
     expect(frame.now(other, 'client pause 100 write')).to.equal('+OK');
@@ -233,7 +238,7 @@ describe('commands of one connection over a ring', () => {
     expect([await written, await read].map(plain)).to.deep.equal(['+OK', 'v']);
   });
 
-  it('keep no table where there is one member', async () => {
+  it('does not track in-flight or written keys on a single node', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.coordinator.late = true;
@@ -244,8 +249,8 @@ describe('commands of one connection over a ring', () => {
   });
 });
 
-describe('commands that have waited for the same earlier one', () => {
-  it('begin with nothing in between, such as a change of their routes', async () => {
+describe('KeysInFlight', () => {
+  it('starts commands that waited for the same predecessor together, so routing cannot change in between', async () => {
     const inFlight = new KeysInFlight();
     const keys = words('key');
     const earlier = new Deferred<void>();

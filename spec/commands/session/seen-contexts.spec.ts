@@ -5,7 +5,7 @@ import type { Session } from '../../../lib/commands/session/session.ts';
 import { CommandBench } from '../../support/command-bench.ts';
 
 for (const late of [false, true]) {
-  describe(`DYN.CONTEXT TRACK, answers ${late ? 'late' : 'at once'}`, () => {
+  describe(`DYN.CONTEXT TRACK with replies that arrive ${late ? 'asynchronously' : 'synchronously'}`, () => {
     let bench: CommandBench;
     let other: Session;
 
@@ -20,7 +20,7 @@ for (const late of [false, true]) {
       return Object(await bench.runOn(other, 'dyn.get', key))[1];
     }
 
-    it('lets a SET replace what the connection has read, and nothing newer', async () => {
+    it('SET replaces the value that the connection read and keeps a newer one as a sibling', async () => {
       await bench.runOn(other, 'set', 'cart', 'milk');
       expect(await bench.run('get', 'cart')).to.equal('milk');
       await bench.runOn(other, 'set', 'cart', 'milk, bread');
@@ -28,7 +28,7 @@ for (const late of [false, true]) {
       expect(await siblings('cart')).to.deep.equal(['milk, eggs', 'milk, bread']);
     });
 
-    it('settles a conflict by a SET after a GET', async () => {
+    it('resolves siblings with a SET after reading the key', async () => {
       await bench.runOn(other, 'dyn.put', 'cart', '', 'milk');
       await bench.runOn(other, 'dyn.put', 'cart', '', 'bread');
       await bench.run('mget', 'cart');
@@ -36,20 +36,20 @@ for (const late of [false, true]) {
       expect(await siblings('cart')).to.deep.equal(['milk, bread']);
     });
 
-    it('writes beside the others after it has read that there is nothing', async () => {
+    it('keeps a concurrent write as a sibling when the connection read the key as missing', async () => {
       expect(await bench.run('get', 'cart')).to.equal(null);
       await bench.runOn(other, 'set', 'cart', 'milk');
       await bench.run('setex', 'cart', 100, 'bread');
       expect(await siblings('cart')).to.deep.equal(['bread', 'milk']);
     });
 
-    it('is a plain SET for a key that the connection has not met', async () => {
+    it('overwrites a key that the connection has never accessed, like a plain SET', async () => {
       await bench.runOn(other, 'set', 'cart', 'milk');
       await bench.run('mset', 'cart', 'bread');
       expect(await siblings('cart')).to.deep.equal(['bread']);
     });
 
-    it('remembers its own writes, also pipelined ones', async () => {
+    it('creates no siblings from the pipelined writes of one connection', async () => {
       await Promise.all([
         bench.run('set', 'a', 1),
         bench.run('set', 'a', 2),
@@ -59,7 +59,7 @@ for (const late of [false, true]) {
       expect(await siblings('a')).to.deep.equal(['4']);
     });
 
-    it('learns nothing from a refused write or a look at a part', async () => {
+    it('does not update the tracked context on a failed SETNX, STRLEN or TTL', async () => {
       await bench.run('set', 'a', 1);
       await bench.runOn(other, 'set', 'a', 2);
       await bench.answers([
@@ -71,7 +71,7 @@ for (const late of [false, true]) {
       expect(await siblings('a')).to.deep.equal(['4', '2']);
     });
 
-    it('learns from SET GET, refused or not', async () => {
+    it('updates the tracked context on SET GET, even if NX prevents the write', async () => {
       await bench.run('set', 'a', 1);
       await bench.runOn(other, 'set', 'a', 2);
       await bench.answers([
@@ -81,7 +81,7 @@ for (const late of [false, true]) {
       expect(await siblings('a')).to.deep.equal(['4']);
     });
 
-    it('lets DEL and GETDEL remove and answer only what has been seen', async () => {
+    it('DEL and GETDEL remove and report only values that the connection has seen', async () => {
       await bench.run('mset', 'a', 1, 'b', 1, 'c', 1);
       await bench.runOn(other, 'mset', 'a', 2, 'b', 2);
       await bench.answers([
@@ -94,7 +94,7 @@ for (const late of [false, true]) {
       ]);
     });
 
-    it('deletes wholly what the connection has not met', async () => {
+    it('fully deletes a key that the connection has never accessed', async () => {
       await bench.runOn(other, 'mset', 'a', 1, 'b', 2);
       await bench.answers([
         ['getdel a', '1'],
@@ -103,7 +103,7 @@ for (const late of [false, true]) {
       ]);
     });
 
-    it('keeps the keys of different databases apart', async () => {
+    it('tracks contexts separately for each database', async () => {
       await bench.run('set', 'a', 1);
       await bench.runOn(other, 'select', 1);
       await bench.runOn(other, 'set', 'a', 2);
@@ -112,7 +112,7 @@ for (const late of [false, true]) {
       expect(await siblings('a')).to.deep.equal(['3']);
     });
 
-    it('goes on after a failure', async () => {
+    it('runs later commands after an earlier one fails', async () => {
       bench.coordinator.refuse.set('down', new RedisError('CLUSTERDOWN need 2'));
       const answers = await Promise.all([
         bench.run('get', 'down'),
@@ -122,7 +122,7 @@ for (const late of [false, true]) {
       expect(answers).to.deep.equal(['-UNAVAILABLE need 2', '-UNAVAILABLE need 2', '+OK']);
     });
 
-    it('refuses a key beyond the limit before it is touched, and names the remedy', async () => {
+    it('rejects a key beyond the tracking limit without writing it, and suggests TRACK OFF', async () => {
       for (let at = 0; at < trackedKeysMax; at += 1) void bench.run('get', `key:${at}`);
       expect(await bench.run('set', 'one more', 1)).to.match(/^-ERR .*TRACK OFF/);
       expect(await bench.run('get', 'one more')).to.match(/^-ERR .*TRACK OFF/);
@@ -131,7 +131,7 @@ for (const late of [false, true]) {
       expect(await bench.run('get', 'one more')).to.equal(null);
     });
 
-    it('takes ON and OFF, and ends with RESET', async () => {
+    it('accepts only ON and OFF, and is disabled by RESET', async () => {
       await bench.answers([
         ['dyn.context track maybe', '-ERR syntax error'],
         ['dyn.context track ON', '+OK'],
@@ -140,7 +140,7 @@ for (const late of [false, true]) {
       expect(bench.session.contexts).to.equal(undefined);
     });
 
-    it('counts hits and misses as ever', async () => {
+    it('still counts keyspace hits and misses while tracking', async () => {
       await bench.run('get', 'a');
       await bench.run('set', 'a', 1);
       await bench.run('get', 'a');

@@ -3,7 +3,7 @@ import { ConfigError } from '../../../lib/server/config/config.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('rename-command', () => {
-  it('disables a command, and says of it what is said of one that never was', () => {
+  it('reports a disabled command as unknown', () => {
     const frame = new Frame({ directives: [['rename-command', 'FLUSHALL', '']] });
     const session = frame.connect();
     expect(frame.now(session, 'flushall')).to.match(/^-ERR unknown command 'flushall'/);
@@ -11,7 +11,7 @@ describe('rename-command', () => {
     expect(frame.now(session, 'flushdb')).to.equal('+OK');
   });
 
-  it('gives a command another name, and the old one to nobody', async () => {
+  it('accepts a renamed command only under its new name', async () => {
     const directives = [
       ['rename-command', 'config', 'Admin-7f3a'],
       ['RENAME-COMMAND', 'SET', 'put'],
@@ -28,7 +28,7 @@ describe('rename-command', () => {
     expect(await frame.run(session, 'get k')).to.equal('w');
   });
 
-  it('is between a node and its clients: other nodes know a command by its own name', async () => {
+  it('forwards a renamed command to peers under its original name', async () => {
     const directives = [
       ['rename-command', 'incr', 'add'],
       ['rename-command', 'xinfo', 'about'],
@@ -52,7 +52,7 @@ describe('rename-command', () => {
     expect(reply).to.match(/^-ERR Write commands are not allowed from read-only scripts/);
   });
 
-  it('holds in scripts, whichever node runs them', async () => {
+  it('applies renames inside scripts, whichever node runs them', async () => {
     const directives = [
       ['rename-command', 'incr', 'add'],
       ['rename-command', 'append', ''],
@@ -81,7 +81,7 @@ describe('rename-command', () => {
       .match(refused);
   });
 
-  it('leaves the node its commands: SAVE and HELP need them', async () => {
+  it('keeps renamed and disabled commands available internally for SAVE and HELP', async () => {
     const frame = new Frame({
       directives: [
         ['rename-command', 'function', ''],
@@ -97,7 +97,7 @@ describe('rename-command', () => {
       .match(/^\+CONFIG /);
   });
 
-  it('never gives two commands one name', () => {
+  it('rejects a new name that another command already has', () => {
     const taken = () => new Frame({ directives: [['rename-command', 'get', 'SET']] });
     expect(taken).to.throw(ConfigError, /another command is called SET/);
   });

@@ -10,8 +10,8 @@ const source: fc.Arbitrary<Omit<IdSource, 'place'>> = fc.record({
 });
 const choose = (text: string, given: IdSource): string => readNewId(Buffer.from(text))(given);
 
-describe('the id of a new entry', () => {
-  it('is above the last one, and has the time unless the last one is ahead of it', () => {
+describe('XADD ID generation', () => {
+  it('generates an increasing ID from the current time, or from the last ID if that is ahead', () => {
     fc.assert(
       fc.property(source, small, (given, place) => {
         const id = choose('*', { ...given, place });
@@ -22,7 +22,7 @@ describe('the id of a new entry', () => {
     );
   });
 
-  it('stays in the millisecond that the client names, or is not above the last one', () => {
+  it('keeps the requested millisecond for ms-*, and yields no valid ID if it precedes the last ID', () => {
     fc.assert(
       fc.property(source, small, small, (given, ms, place) => {
         const id = choose(`${ms}-*`, { ...given, place });
@@ -32,7 +32,7 @@ describe('the id of a new entry', () => {
     );
   });
 
-  it('is made by one node only, however many go on from the same entry', () => {
+  it('generates distinct IDs on owners that append concurrently after the same entry', () => {
     fc.assert(
       fc.property(source, fc.array(small, { maxLength: 20 }), (given, clock) => {
         const made = [0, 1, 2].flatMap((place) => {
@@ -47,7 +47,7 @@ describe('the id of a new entry', () => {
     );
   });
 
-  it('begins at 0 in each millisecond, as in Redis', () => {
+  it('starts the sequence number at 0 in each millisecond, as Redis does', () => {
     expect(shownId(choose('*', { last: idOf(4n, 7n), nowMs: 5, place: 0 }))).to.equal('5-0');
     expect(shownId(choose('*', { last: idOf(5n, 7n), nowMs: 5, place: 0 }))).to.equal('5-8');
     expect(shownId(choose('0-*', { last: idOf(0n, 0n), nowMs: 5, place: 0 }))).to.equal('0-1');

@@ -9,7 +9,7 @@ const id = fc
 const count = fc.maxSafeNat();
 const bytes = fc.uint8Array({ maxLength: 300 }).map((given) => Buffer.from(given));
 const name = bytes.map((given) => given.toString('latin1'));
-/** Names that are each other's beginnings. */
+/** Names that are prefixes of one another. */
 const closeName = fc.constantFrom(
   '',
   '\0',
@@ -22,8 +22,8 @@ const closeName = fc.constantFrom(
   'a'.repeat(130),
 );
 
-describe('the elements of a stream', () => {
-  it('are read as they were written', () => {
+describe('stream storage format', () => {
+  it('round-trips metadata, groups, consumers, pending entries and entries', () => {
     fc.assert(
       fc.property(
         id,
@@ -51,7 +51,7 @@ describe('the elements of a stream', () => {
     );
   });
 
-  it('lie in ranges of their own, whatever groups and consumers are called', () => {
+  it('keeps the element ranges of groups and consumers disjoint, even if their names share a prefix', () => {
     fc.assert(
       fc.property(closeName, closeName, closeName, closeName, id, (group, consumer, a, b, at) => {
         const isIn = (prefix: string, text: string): boolean =>
@@ -71,7 +71,7 @@ describe('the elements of a stream', () => {
     );
   });
 
-  it('call clients that wait if entries come or groups go', () => {
+  it('wakes blocked clients only when an entry is added or a group is deleted', () => {
     const awaited = (isThere: boolean): readonly string[] =>
       [
         form.entryName(idOf(1n, 0n)),
@@ -87,11 +87,11 @@ describe('the elements of a stream', () => {
     expect(form.isAwaited({ kind: 'list', name: Buffer.of(1) }, false)).to.equal(false);
   });
 
-  it('of a later release are refused', () => {
+  it('rejects an element written in the format of a later release', () => {
     expect(() => form.readEntry('\x7fabc')).to.throw('has the form of a later release');
   });
 
-  it('have the stored form that docs and older data know', () => {
+  it('encodes elements in the documented, backward-compatible byte layout', () => {
     const first = idOf(1n, 2n);
     const hex = (text: string): string => Buffer.from(text, 'latin1').toString('hex');
     const idHex = '00000000000000010000000000000002';

@@ -19,8 +19,8 @@ const parts = fc.record({ ms: u64, sequence: u64 });
 const numberOf = ({ ms, sequence }: { ms: bigint; sequence: bigint }): bigint =>
   ms * 2n ** 64n + sequence;
 
-describe('ids of stream entries', () => {
-  it('are read as they are shown', () => {
+describe('stream IDs', () => {
+  it('round-trips an ID through formatting and parsing', () => {
     fc.assert(
       fc.property(parts, ({ ms, sequence }) => {
         const id = idOf(ms, sequence);
@@ -32,7 +32,7 @@ describe('ids of stream entries', () => {
     );
   });
 
-  it('have the order of their numbers as texts', () => {
+  it('orders encoded IDs numerically when they are compared as strings', () => {
     fc.assert(
       fc.property(parts, parts, (a, b) => {
         expect(idOf(a.ms, a.sequence) < idOf(b.ms, b.sequence)).to.equal(numberOf(a) < numberOf(b));
@@ -40,7 +40,7 @@ describe('ids of stream entries', () => {
     );
   });
 
-  it('follow each other without a gap', () => {
+  it('computes the next and previous ID, including at the 64-bit boundaries', () => {
     fc.assert(
       fc.property(parts, (given) => {
         const id = idOf(given.ms, given.sequence);
@@ -54,7 +54,7 @@ describe('ids of stream entries', () => {
     expect(idBefore(lowestId)).to.equal(undefined);
   });
 
-  it('are nothing else than two unsigned numbers of 64 bits', () => {
+  it('rejects an ID that does not consist of unsigned 64-bit integers', () => {
     for (const text of ['', '-', '+', '-1', '1-', '1-2-3', 'x', '1.5', '18446744073709551616']) {
       expect(parseId(Buffer.from(text)), text).to.equal(undefined);
     }

@@ -7,14 +7,14 @@ function bitsOf(bytes: Buffer): string {
 }
 
 describe('bit ranges', () => {
-  // Runs of whole bytes of one kind, so that the walk by bytes is taken too.
+  // Favour 0x00 and 0xff to exercise the fast path that skips whole bytes.
   const byte = fc.oneof(fc.constantFrom(0x00, 0xff), fc.nat(255));
   const bytes = fc.array(byte, { minLength: 1, maxLength: 6 }).map((list) => Buffer.from(list));
   const range = bytes.chain((value) =>
     fc.tuple(fc.constant(value), fc.nat(value.length * 8 - 1), fc.nat(value.length * 8 - 1)),
   );
 
-  it('agree with the bits written out as text', () => {
+  it('reads, counts and finds bits like a reference implementation on a string of digits', () => {
     fc.assert(
       fc.property(range, ([value, first, last]) => {
         const text = bitsOf(value);
@@ -30,7 +30,7 @@ describe('bit ranges', () => {
     );
   });
 
-  it('read zeros behind the end', () => {
+  it('reads bits past the end of the buffer as zero', () => {
     expect(bitAt(Buffer.from([0xff]), 8)).to.equal(0);
     expect(bitAt(Buffer.from([0xff]), 2 ** 40)).to.equal(0);
   });

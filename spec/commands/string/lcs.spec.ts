@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { longestCommonSubsequence } from '../../../lib/commands/string/lcs.ts';
 import { CommandBench } from '../../support/command-bench.ts';
 
-/** The length by its recursive definition. */
+/** Reference implementation: the LCS length by its recursive definition. */
 function lengthOf(a: string, b: string): number {
   if (a === '' || b === '') return 0;
   if (a.at(-1) === b.at(-1)) return 1 + lengthOf(a.slice(0, -1), b.slice(0, -1));
@@ -11,7 +11,7 @@ function lengthOf(a: string, b: string): number {
 }
 
 describe('LCS', () => {
-  it('finds a longest common subsequence, and ranges that spell it', () => {
+  it('finds a longest common subsequence and its matching ranges in both strings', () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 7 });
     fc.assert(
       fc.property(word, word, (a, b) => {
@@ -26,7 +26,7 @@ describe('LCS', () => {
     );
   });
 
-  it('answers in all the forms of Redis', async () => {
+  it('replies like Redis for LEN, IDX, MINMATCHLEN and WITHMATCHLEN', async () => {
     const places = [
       [
         [4, 7],
@@ -57,7 +57,7 @@ describe('LCS', () => {
     ]);
   });
 
-  it('refuses a table larger than proto-max-bulk-len', async () => {
+  it('rejects inputs whose LCS table would exceed proto-max-bulk-len', async () => {
     const bench = new CommandBench();
     await bench.run('set', 'a', 'x'.repeat(20_000));
     expect(await bench.run('lcs', 'a', 'a')).to.equal(

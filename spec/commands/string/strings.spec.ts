@@ -7,7 +7,7 @@ const noInteger = '-ERR value is not an integer or out of range';
 const badExpiry = (command: string): string => `-ERR invalid expire time in '${command}' command`;
 
 for (const late of [false, true]) {
-  describe(`string commands, answers ${late ? 'late' : 'at once'}`, () => {
+  describe(`string commands with replies that arrive ${late ? 'asynchronously' : 'synchronously'}`, () => {
     let bench: CommandBench;
 
     beforeEach(() => {
@@ -15,7 +15,7 @@ for (const late of [false, true]) {
       bench.coordinator.late = late;
     });
 
-    it('SET writes under its conditions and answers as they held', () =>
+    it('SET honours NX, XX and GET', () =>
       bench.answers([
         ['set a 1 xx', null],
         ['get a', null],
@@ -49,7 +49,7 @@ for (const late of [false, true]) {
         ['pttl a', 6000],
       ]));
 
-    it('SET refuses what Redis refuses', () =>
+    it('SET rejects invalid options with the same errors as Redis', () =>
       bench.answers([
         ['set a', "-ERR wrong number of arguments for 'set' command"],
         ['set a 1 nx xx', syntax],
@@ -66,13 +66,13 @@ for (const late of [false, true]) {
         ['exists a', 0],
       ]));
 
-    it('an expiry beyond what can be stored is drawn to the end of time', () =>
+    it('SET clamps a very large expiry to the largest storable time', () =>
       bench.answers([
         ['set a 1 ex 9000000000000000', '+OK'],
         ['pexpiretime a', 2 ** 48 - 1],
       ]));
 
-    it('SETNX, SETEX, PSETEX and GETSET are forms of SET', () =>
+    it('SETNX, SETEX, PSETEX and GETSET behave like the equivalent SET options', () =>
       bench.answers([
         ['setnx a 1', 1],
         ['setnx a 2', 0],
@@ -88,7 +88,7 @@ for (const late of [false, true]) {
         ['setex a x 1', noInteger],
       ]));
 
-    it('GETDEL answers the value once', () =>
+    it('GETDEL returns the value and deletes the key', () =>
       bench.answers([
         ['set a 1', '+OK'],
         ['getdel a', '1'],
@@ -96,7 +96,7 @@ for (const late of [false, true]) {
         ['exists a', 0],
       ]));
 
-    it('GETEX reads and changes only the expiry', () =>
+    it('GETEX returns the value and changes only the expiry', () =>
       bench.answers([
         ['getex a ex 10', null],
         ['set a 1', '+OK'],
@@ -114,7 +114,7 @@ for (const late of [false, true]) {
         ['exists a', 0],
       ]));
 
-    it('MSET and MGET take their keys in order, the last value of a key winning', () =>
+    it('MGET returns values in key order, and MSET keeps the last value of a repeated key', () =>
       bench.answers([
         ['mset a 1 b 2 a 3', '+OK'],
         ['mget a b c a', ['3', '2', null, '3']],
@@ -131,7 +131,7 @@ for (const late of [false, true]) {
         ['msetnx d', "-ERR wrong number of arguments for 'msetnx' command"],
       ]));
 
-    it('counters answer the new number', () =>
+    it('INCR and its variants return the new value and reject overflow and non-numbers', () =>
       bench.answers([
         ['incr a', 1],
         ['incrby a 41', 42],
@@ -152,7 +152,7 @@ for (const late of [false, true]) {
         ['incrbyfloat b inf', '-ERR increment would produce NaN or Infinity'],
       ]));
 
-    it('parts of values are read and written', () =>
+    it('APPEND, STRLEN, GETRANGE and SETRANGE read and write substrings', () =>
       bench.answers([
         ['append a Hello', 5],
         ['append a !', 6],
@@ -178,7 +178,7 @@ for (const late of [false, true]) {
         ['setrange b 536870912 x', '-ERR string exceeds maximum allowed size (proto-max-bulk-len)'],
       ]));
 
-    it('bits are set, read, counted and found', () =>
+    it('SETBIT, GETBIT, BITCOUNT and BITPOS set, read, count and find bits', () =>
       bench.answers([
         ['setbit a 7 1', 0],
         ['setbit a 7 1', 1],
@@ -210,7 +210,7 @@ for (const late of [false, true]) {
         ['bitpos a 1 0 1 x', syntax],
       ]));
 
-    it('BITPOS takes the zeros behind a value only without an end', async () => {
+    it('BITPOS treats the string as zero-padded only when no end is given', async () => {
       await bench.run('set', 'a', Buffer.from([0xff, 0xff]));
       await bench.answers([
         ['bitpos a 0', 16],
@@ -222,7 +222,7 @@ for (const late of [false, true]) {
       ]);
     });
 
-    it('keeps the bytes of keys and values as they are', async () => {
+    it('stores binary keys and values unchanged', async () => {
       const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
       await bench.run('set', bytes, bytes);
       expect(await bench.run('get', bytes)).to.equal(bytes.toString('latin1'));
@@ -230,7 +230,7 @@ for (const late of [false, true]) {
   });
 }
 
-describe('commands of many keys', () => {
+describe('multi-key commands', () => {
   let bench: CommandBench;
 
   beforeEach(() => {
@@ -245,7 +245,7 @@ describe('commands of many keys', () => {
   for (const late of [false, true]) {
     const when = late ? 'late' : 'at once';
 
-    it(`are UNCERTAIN when a part of their writes was refused, answers ${when}`, async () => {
+    it(`replies UNCERTAIN when only some of the writes are rejected (results arrive ${when})`, async () => {
       bench.coordinator.late = late;
       await bench.answers([
         ['mset down 1 down 2', '-UNAVAILABLE need 2 replicas, 1 reachable'],
@@ -260,7 +260,7 @@ describe('commands of many keys', () => {
       ]);
     });
 
-    it(`fail as their first failing read does, answers ${when}`, async () => {
+    it(`MGET returns the error of its first failed read (results arrive ${when})`, async () => {
       bench.coordinator.late = late;
       await bench.answers([['mget a down', '-UNAVAILABLE need 2 replicas, 1 reachable']]);
     });
@@ -268,7 +268,7 @@ describe('commands of many keys', () => {
 });
 
 describe('keyspace statistics', () => {
-  it('count what readers find and miss', async () => {
+  it('counts the hits and misses of read commands', async () => {
     const bench = new CommandBench();
     await bench.answers([
       ['set a 1', '+OK'],
@@ -280,7 +280,7 @@ describe('keyspace statistics', () => {
     expect([keyspaceHits, keyspaceMisses]).to.deep.equal([2, 2]);
   });
 
-  it('count what commands answer that write, too', async () => {
+  it('counts the hits and misses of write commands that also read a value', async () => {
     const bench = new CommandBench();
     await bench.answers([
       ['getset a 1', null],
@@ -296,7 +296,7 @@ describe('keyspace statistics', () => {
   });
 });
 
-it('BITFIELD makes no string that would keep the owners of a ring busy', async () => {
+it('BITFIELD refuses to grow a string beyond the size limit of a ring', async () => {
   const refused = '-ERR bit offset is not an integer or out of range';
   await new CommandBench({ n: 3 }).answers([
     ['bitfield a set u8 536870912 1', refused],
@@ -305,7 +305,7 @@ it('BITFIELD makes no string that would keep the owners of a ring busy', async (
   ]);
 });
 
-it('BITFIELD and BITOP take as many arguments as fit into a request', async () => {
+it('BITFIELD and BITOP accept 150,000 operands', async () => {
   const { frame, session } = new CommandBench();
   const repeated = (...words: readonly string[]): readonly Buffer[] =>
     Array.from({ length: 150_000 }, () => words.map((word) => Buffer.from(word))).flat();
@@ -320,7 +320,7 @@ it('BITFIELD and BITOP take as many arguments as fit into a request', async () =
   expect(await answer('bitop or b', repeated('a'))).to.equal(1);
 });
 
-it('BITOP knows its four operations and no other word', () =>
+it('BITOP rejects Object.prototype property names as operations', () =>
   new CommandBench().answers([
     ['set a a', '+OK'],
     ['bitop constructor b a a', syntax],
