@@ -1,13 +1,13 @@
 /**
- * How good layouts are:
+ * Measures the quality of ring layouts:
  *
  *   npm run bench:balance [-- --seed 1]
  *
- *   balance    against the two other strategies of Dynamo 6.2, as in its Figure 8
- *   movement   while a ring grows to 100 nodes and shrinks again, against the fewest moves
- *   time       to compute a first layout, and the next one when a node joins
+ *   balance    load balance compared with the other two strategies of Dynamo 6.2 (Figure 8)
+ *   movement   partitions moved while growing to 100 nodes and shrinking, versus the minimum
+ *   time       CPU time to compute the initial layout, and the next one when a node joins
  *
- * The tables are also written to results/balance.md, the chart to results/balance.svg.
+ * The tables are also written to results/balance.md, and the chart to results/balance.svg.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { type Change, nextLayout, planOf } from '../lib/model/ring/changes.ts';
@@ -35,18 +35,18 @@ const nodesCount = 30;
 const keysCount = 1_000_000;
 const draws = Array.from({ length: 10 }, (_, draw) => draw);
 const tokenCounts = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
-/** As many partitions take about as many bytes as one token of each node. */
+/** This many partitions need about as much metadata as one token per node. */
 const partitionsPerToken = 32;
-/** A position of 32 bits and a node of 16; an owner in a layout is a node. */
+/** A token is a 32-bit position and a 16-bit node id. An owner in a layout is just the node id. */
 const tokenBytes = 6;
 const ownerBytes = 2;
 
 interface Strategy {
   readonly name: string;
   readonly isDashed?: boolean;
-  /** What describes the placement, beside the list of nodes. */
+  /** Size of the placement metadata, excluding the node list. */
   readonly bytes: (tokensEach: number) => number;
-  /** For each draw. */
+  /** Returns one placement per trial. */
   readonly place: (tokensEach: number) => readonly (readonly Arc[])[];
 }
 
@@ -76,7 +76,7 @@ const strategies: readonly Strategy[] = [
   },
 ];
 
-/** Requests for a key by its rank: rank ** -skew. */
+/** Key popularity distributions. A key's request rate is proportional to rank ** -skew. */
 const popularities = [
   { name: 'keys equally popular', skew: 0 },
   { name: 'zipfian popularity', skew: 0.99 },
@@ -84,11 +84,11 @@ const popularities = [
 
 interface Balance {
   readonly bytes: number;
-  /** By popularity: the mean over all draws. */
+  /** Load balancing efficiency for each popularity distribution, averaged over all trials. */
   readonly efficiencies: readonly number[];
 }
 
-/** By strategy, then number of tokens. */
+/** The results are indexed by strategy, then by token count. */
 function measureBalances(): readonly (readonly Balance[])[] {
   const requests = popularities.map(({ name, skew }) => {
     const popularity = Float64Array.from({ length: keysCount }, (_, at) => (at + 1) ** -skew);
@@ -142,7 +142,7 @@ const ringsGrown = [
 const nodesMax = 100;
 const partitionsGrown = 1024;
 
-/** Nodes come one by one, and go in the same order. */
+/** Counts the partition moves while nodes join one by one and then leave in the same order. */
 function movementRow({ name, factsOf }: (typeof ringsGrown)[number]): readonly string[] {
   const nodes = Array.from({ length: nodesMax }, (_, at): Candidate => {
     return { id: memberId(at), ...factsOf(at) };
@@ -179,7 +179,7 @@ function timeRow({ partitions, nodes }: (typeof sizesTimed)[number]): readonly s
   return [String(partitions), `${nodes} + 1`, ...times.map((ms) => ms.toFixed(0))];
 }
 
-/** CPU time, of five runs: what else the machine does only adds to it. */
+/** Returns the lowest CPU time of five runs, since background load can only increase it. */
 function leastMs(run: () => void): number {
   const times = Array.from({ length: 5 }, () => {
     const before = process.cpuUsage();

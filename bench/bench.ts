@@ -1,16 +1,16 @@
 /**
- * This project's servers against others under load, or its clients against each other:
+ * Benchmarks Redynamo against other servers, or compares client routing strategies:
  *
- *   npm run bench                    one node, a ring, and redis-server where it is installed
- *   npm run bench -- --full          all workloads, sizes and paces
+ *   npm run bench                    one node, a ring, and redis-server if it is installed
+ *   npm run bench -- --full          all workloads, value sizes and load levels
  *   npm run bench -- --commands      collections, transactions and scripts
- *   npm run bench -- --sustained 10  one load for minutes, a line every 10 s
- *   npm run bench -- --clients       a cluster client of a ring against plain ones
+ *   npm run bench -- --sustained 10  one workload for this many minutes, reporting every 10 s
+ *   npm run bench -- --clients       a cluster client versus plain clients on a ring
  *
- *   [--only PATTERN]      of all cases and servers those whose line matches (a regular expression)
- *   [--rate 5000,...]     an open loop: so many commands a second, whatever becomes of them
- *   [--against name=host:port[:pid,...]]   and against this server; may be repeated
- *   [--over redis]        the server that ratios are over    [--report]  also into bench/results/
+ *   [--only PATTERN]      run only the cases and servers that match this regular expression
+ *   [--rate 5000,...]     open loop: commands per second, sent without waiting for replies
+ *   [--against name=host:port[:pid,...]]   also benchmark this server; may be repeated
+ *   [--over redis]        baseline server for ratios    [--report]  also write bench/results/
  *   [--seconds 1]  [--rounds 3]  [--connections 50]  [--keys 100000]  [--nodes 3]
  */
 
@@ -46,9 +46,15 @@ const { values } = parseOptions(import.meta.url, {
   keys: { type: 'string', default: '100000' },
   nodes: { type: 'string', default: '3' },
 });
-/** Large values all over the keys: the most that can be put off. */
+/**
+ * Default for --sustained: large values spread over all keys, which creates the most deferred
+ * storage work.
+ */
 const sustainedOnly = '^SET 1024 B (P=16|.*/s) node$';
-/** A ring for what is compared with its own SET and INCR. */
+/**
+ * Default for --commands. The ring runs only a few cases, to compare them with its own SET and
+ * INCR.
+ */
 const commandsOnly = ' (node|redis)$|^(SET|INCR|HSET|30 INCR in Lua) P=\\d+ ring$';
 const defaultOver = 'redis';
 
@@ -102,7 +108,7 @@ function planOf(all: readonly Contender[]): readonly Planned[] {
   const plan = cases
     .map((item) => ({ item, of: all.filter((contender) => isWanted(item, contender)) }))
     .filter(({ of }) => of.length > 0);
-  if (plan.length === 0) throw new Error(`nothing matches ${only}`);
+  if (plan.length === 0) throw new Error(`no benchmark case matches ${only}`);
   return plan;
 }
 
@@ -129,9 +135,7 @@ async function measure(generator: Generator, matches: readonly Match[]): Promise
 async function printEventLoopDelay(target: Target): Promise<void> {
   const delayMs = await eventLoopDelayMs(target);
   if (!Number.isNaN(delayMs)) {
-    console.log(
-      `${target.name}: event loop late by ${delayMs} ms at the 99th percentile since its start`,
-    );
+    console.log(`${target.name}: p99 event loop delay since startup is ${delayMs} ms`);
   }
 }
 

@@ -1,21 +1,21 @@
 /**
- * Line charts as SVG text. Pure: equal figures give equal files, which can be committed.
+ * Renders line charts as SVG. The output is deterministic, so the files can be committed.
  *
- * From top to bottom: title, legend (if there are several names), labels of the marks, the panels,
- * and the x axis that they share. Series of one name have one colour in all panels. The ground is
- * light or dark as the reader likes it.
+ * From top to bottom, a chart has a title, a legend (for several series), the mark labels, the
+ * panels and their shared x axis. Series with the same name have the same colour in all panels. The
+ * background follows the viewer's light or dark theme.
  */
 export interface Chart {
   readonly title: string;
   readonly x: Axis;
   readonly panels: readonly Panel[];
-  /** Shaded through all panels, in ascending order: faults, say. */
+  /** Intervals to shade across all panels, such as injected faults, in ascending order. */
   readonly marks?: readonly Mark[];
 }
 
 export interface Axis {
   readonly label: string;
-  /** Logarithmic: all values are above 0. Otherwise a y axis begins at 0. */
+  /** Use a logarithmic scale, which requires positive values. A linear y axis starts at 0. */
   readonly isLog?: boolean;
 }
 
@@ -26,15 +26,15 @@ export interface Panel {
 
 export interface Series {
   readonly name: string;
-  /** At least one, by ascending x. Where y is NaN the line has a gap. */
+  /** At least one point, sorted by x. A NaN y value leaves a gap in the line. */
   readonly points: readonly Point[];
-  /** Lets a line be seen that lies beneath it. */
+  /** Draws a dashed line, so that an overlapping series stays visible. */
   readonly isDashed?: boolean;
 }
 
 export type Point = readonly [x: number, y: number];
 
-/** An interval of x; a moment where both ends are the same. */
+/** An interval on the x axis, or a single point if `from` equals `to`. */
 export interface Mark {
   readonly from: number;
   readonly to: number;
@@ -49,12 +49,12 @@ const rowHeight = 18;
 const panelGap = 24;
 const aloneHeight = 300;
 const sharedHeight = 180;
-/** Where a y axis ends, by its highest value. */
+/** The y axis extends to this multiple of the highest value. */
 const headroom = 1.1;
 const ticksMax = 8;
-/** Hardly any text of this size has wider letters on average. */
+/** A conservative estimate of the average character width, in pixels. */
 const letterWidth = 7.5;
-/** Readable on both grounds. */
+/** These colours are legible on both light and dark backgrounds. */
 const colours = ['#2f86d1', '#e07b28', '#2e9e77', '#c65b9b', '#9a8420', '#7d74d6'];
 
 const style = `
@@ -103,7 +103,7 @@ export function svgOf({ title, x, panels, marks = [] }: Chart): string {
   ].join('\n');
 }
 
-/** What stands above the panels, and where the next may begin. */
+/** SVG elements drawn above the panels, and the y coordinate at which they end. */
 interface Rows {
   readonly parts: readonly string[];
   readonly bottom: number;
@@ -120,7 +120,7 @@ function legendOf(names: readonly string[], colourOf: (name: string) => string):
   return { parts, bottom: legendTop + Math.ceil(names.length / columns) * rowHeight };
 }
 
-/** Each over its mark, in the first row where it touches no other. */
+/** Places each label above its mark, in the first row where it overlaps no other label. */
 function markLabels(marks: readonly Mark[], across: Scale, top: number): Rows {
   const ends: number[] = [];
   const parts = marks.map(({ from, to, label }) => {
@@ -165,7 +165,7 @@ function panelOf(
   ];
 }
 
-/** A run begins with a line to itself: a point between two gaps is a dot. */
+/** Each segment starts with a zero-length line, so that an isolated point is drawn as a dot. */
 function pathOf(points: readonly Point[], across: Scale, up: Scale): string {
   let isOpen = false;
   return points
@@ -181,7 +181,7 @@ function pathOf(points: readonly Point[], across: Scale, up: Scale): string {
 
 interface Scale {
   readonly ticks: readonly number[];
-  /** In pixels. */
+  /** Maps a value to its pixel coordinate. */
   at(value: number): number;
 }
 
@@ -199,7 +199,10 @@ function scaleOf(
   };
 }
 
-/** Round numbers from `low` to `high`: 1, 2 and 5 times powers of ten, or multiples of one. */
+/**
+ * Returns round tick values from `low` to `high`: 1, 2 and 5 times powers of ten on a log scale,
+ * otherwise multiples of one such step.
+ */
 export function ticksOf(low: number, high: number, isLog: boolean): readonly number[] {
   if (isLog) {
     const factors = high / low > 1000 ? [1] : [1, 2, 5];

@@ -1,12 +1,12 @@
 /**
- * Who coordinates, the client or the servers (Dynamo 6.4, Table 2): a cluster client, which goes
- * straight to the first owner of a key, against plain clients, as behind a load balancer: through a
- * node drawn for each command, or always through the same one. All speak to one ring at once, and
- * which of them sends the next command is drawn, so that the machine's moods fall on all alike.
+ * Compares client-driven with server-driven coordination (Dynamo 6.4, Table 2). A cluster client
+ * sends each command directly to the key's preferred coordinator. Plain clients act as if behind a
+ * load balancer, using either a random node per command or one fixed node. All clients share one
+ * ring and each command goes to a random client, so machine noise affects them equally.
  *
- * The load is moderate: each of the loops sends one command in a beat, GET or SET, so that it is
- * the way through the ring which counts and not a queue. The generator runs in one process with the
- * clients, whose own work is in every figure alike.
+ * The load is moderate: each loop sends one GET or SET per interval, so latency reflects routing
+ * rather than queueing. The generator and the clients share a process, so all results include the
+ * same client overhead.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { Cluster, Redis } from 'ioredis';
@@ -19,7 +19,7 @@ export interface ClientsOptions {
   readonly rounds: number;
 }
 
-/** What both kinds of client of ioredis have in common. */
+/** The methods shared by the standalone and cluster clients of ioredis. */
 interface Client {
   get(key: string): Promise<unknown>;
   set(key: string, value: string): Promise<unknown>;
@@ -27,7 +27,7 @@ interface Client {
 
 interface Subject {
   readonly name: string;
-  /** For one command. */
+  /** Returns the client to use for the next command. */
   client(): Client;
   close(): void;
 }
@@ -43,7 +43,10 @@ const keysCount = 10_000;
 const value = 'x'.repeat(100);
 const warmUpSeconds = 3;
 const nanosPerMs = 1e6;
-/** Of the directive `--request-timeout-ms`: one machine is slow, not broken. */
+/**
+ * A generous request timeout, because a ring that shares one machine can be slow without being
+ * faulty.
+ */
 const patience = ['--request-timeout-ms', '10000'];
 
 interface Column {
@@ -58,7 +61,10 @@ const columns: readonly Column[] = [
   { title: 'SET p99.9', readMs: ({ writes }) => writes.percentile(99.9) / nanosPerMs },
 ];
 
-/** Prints each one's figures over all rounds, and the medians of the ratios within the rounds. */
+/**
+ * Prints each client's latencies over all rounds, and the median of its per-round ratios to the
+ * cluster client.
+ */
 export async function compareClients({ nodes, seconds, rounds }: ClientsOptions): Promise<void> {
   const directives = ['--cluster-enabled', 'yes', '--quorum', '3', '2', '2', ...patience];
   const ring = await RingProcess.start({ nodes, directives });
@@ -83,7 +89,7 @@ function clusterOf({ nodes }: RingProcess): Subject {
 function anyOf({ nodes }: RingProcess): Subject {
   const clients = nodes.map(({ host, port }) => new Redis({ host, port }));
   const [first] = clients;
-  if (first === undefined) throw new Error('a ring has nodes');
+  if (first === undefined) throw new Error('the ring must have at least one node');
   return {
     name: 'any node',
     client: () => clients[Math.floor(Math.random() * clients.length)] ?? first,
@@ -112,7 +118,7 @@ function keyOf(index: number): string {
   return `bench:${index}`;
 }
 
-/** One round: the figures of each subject. */
+/** Runs one round and returns the latencies of each client strategy. */
 async function measure(subjects: readonly Subject[], seconds: number): Promise<Figures[]> {
   const figures = subjects.map(() => ({ reads: createHistogram(), writes: createHistogram() }));
   const endMs = performance.now() + seconds * 1000;
@@ -121,7 +127,7 @@ async function measure(subjects: readonly Subject[], seconds: number): Promise<F
     while (performance.now() < endMs) {
       const at = Math.floor(Math.random() * subjects.length);
       const [subject, own] = [subjects[at], figures[at]];
-      if (subject === undefined || own === undefined) throw new Error('nobody was drawn');
+      if (subject === undefined || own === undefined) throw new Error('no client was selected');
       const tookMs = await once(subject.client(), own);
       await pause(everyMs - tookMs);
     }

@@ -5,10 +5,13 @@ import type { Workload } from './workloads.ts';
 
 const value = 'x'.repeat(20);
 const keysCount = 10_000;
-/** More than a node takes out in a second; Redis ends sooner. */
+/**
+ * More items than a node can pop in one second. Redis drains the queue sooner, which ends its run
+ * early.
+ */
 const queueLength = 150_000;
 
-/** As rate-limiter-flexible counts a request. */
+/** The script that rate-limiter-flexible runs for each request. */
 const limiter = `redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
 local consumed = redis.call('INCRBY', KEYS[1], ARGV[1])
 local ttl = redis.call('PTTL', KEYS[1])
@@ -20,12 +23,12 @@ return {consumed, ttl}`;
 const thirtyCalls = `for call = 1, 29 do redis.call('INCR', KEYS[1]) end
 return redis.call('INCR', KEYS[1])`;
 
-/** Every measurement begins without the key `it`. */
+/** Defines a workload. The key `it` is deleted before each measurement. */
 function workload(name: string, write: readonly Request[], more?: Partial<Workload>): Workload {
   return { name, reads: 0, keys: 'uniform', keysCount, write, first: [['DEL', 'it']], ...more };
 }
 
-/** Writes elements that are there. */
+/** Defines a workload that overwrites existing elements. */
 function existing(name: string, request: Request): Workload {
   return workload(name, [request], { stock: { write: [request], count: keysCount } });
 }

@@ -1,13 +1,13 @@
 /**
- * Targets against each other, interleaved round by round: machines have moods, so only ratios inside
- * one round mean something, and of those the median (README.md).
+ * Compares servers in interleaved rounds. Machine performance varies over time, so ratios are
+ * computed within each round and their median is reported (README.md).
  */
 import type { Measurement, Meter } from './meter.ts';
 import { median, printRow, type Row, shown } from './table.ts';
 import type { Target } from './targets.ts';
 import { type Case, titleOf } from './workloads.ts';
 
-/** A case and those of the targets it is for. */
+/** A benchmark case and the servers to run it against. */
 export interface Match {
   readonly item: Case;
   readonly targets: readonly Target[];
@@ -16,11 +16,11 @@ export interface Match {
 export interface ComparisonOptions {
   readonly rounds: number;
   readonly seconds: number;
-  /** The target that the ratios are over. */
+  /** Name of the server that is the baseline for ratios. */
   readonly over: string;
 }
 
-/** What the rounds of a case gave for one target. */
+/** The measurements of one case on one server, one per round. */
 export interface Finding {
   readonly item: Case;
   readonly name: string;
@@ -53,14 +53,14 @@ export function figuresOf(rounds: readonly Measurement[]): Row {
 
 export const figureTitles = columns.map(({ title }) => title);
 
-/** Prints each case when it is through. */
+/** Runs all cases and prints the results of each as it completes. */
 export async function compare(
   meter: Meter,
   matches: readonly Match[],
   options: ComparisonOptions,
 ): Promise<readonly Finding[]> {
   const findings: Finding[] = [];
-  console.log(`x: over ${options.over}, the median of the rounds' ratios`);
+  console.log(`x: median of the per-round ratios to ${options.over}`);
   printRow(header);
   for (const { item, targets } of matches) {
     const found = await measure(meter, { item, targets }, options);
@@ -86,7 +86,7 @@ async function measure(
 
 export const header: Row = ['case', 'server', ...figureTitles, 'x ops/s', 'x p99.9', 'x CPU'];
 
-/** Of one or more cases. */
+/** Formats the results of one or more cases as table rows. */
 export function rowsOf(findings: readonly Finding[], { over }: ComparisonOptions): readonly Row[] {
   return findings.map(({ item, name, rounds }) => {
     const reference = findings.find((other) => other.item === item && other.name === over);

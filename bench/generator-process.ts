@@ -1,4 +1,6 @@
-/** The other end of `Generator`: a process that runs one load after the other. */
+/**
+ * The child process of `LoadGenerator`. It runs each load that it receives and returns the result.
+ */
 import { type Load, runLoad } from './load.ts';
 
 process.on('message', async (load: Load) => {

@@ -1,13 +1,13 @@
 /**
- * The load generator in a process of its own, so that nothing else delays it, and one for the whole
- * bench, so that its code is compiled when the figures begin to count.
+ * Runs the load generator in a separate process, so that nothing else delays it. The process is
+ * reused for the whole benchmark, so its code is already JIT-compiled when measurements start.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { Load, LoadResult } from './load.ts';
 
-/** A server that answers none of what is left for so long has failed. */
+/** A run fails if replies are still outstanding this long after its scheduled end. */
 const graceSeconds = 60;
 
 export class Generator {
@@ -18,7 +18,7 @@ export class Generator {
     const file = fileURLToPath(new URL('./generator-process.ts', import.meta.url));
     this.#process = fork(file, { serialization: 'advanced' });
     this.#ended = once(this.#process, 'exit').then(() => {
-      throw new Error('the load generator has ended');
+      throw new Error('the load generator process exited');
     });
     this.#ended.catch(() => {});
   }

@@ -1,12 +1,12 @@
 /**
- * How often each value was recorded, in fixed memory whatever their number: buckets are 1 wide up to
- * 256, and above that at most 1/128 of the values they hold (log-linear, as HdrHistogram).
+ * A fixed-size log-linear histogram, like HdrHistogram. Buckets have width 1 up to 256. Above that,
+ * a bucket's width is at most 1/128 of its values.
  */
 const fineBits = 7;
 const valueMax = 2 ** 31 - 1;
 
 export class Histogram {
-  /** Of each bucket. Two histograms are added by adding these. */
+  /** The count of each bucket. Histograms are merged by adding their counts. */
   readonly counts: Float64Array;
 
   constructor(counts: Float64Array = new Float64Array(indexOf(valueMax) + 1)) {
@@ -17,13 +17,16 @@ export class Histogram {
     return this.counts.reduce((sum, count) => sum + count, 0);
   }
 
-  /** A whole number from 0 on; from 2^31 on all are one. */
+  /** Records a non-negative integer. Values are clamped to 2^31 - 1. */
   record(value: number): void {
     const index = indexOf(Math.min(value, valueMax));
     this.counts[index] = (this.counts[index] ?? 0) + 1;
   }
 
-  /** The least value that `percent` of all do not exceed, or up to 1/128 more; NaN if there is none. */
+  /**
+   * Returns the given percentile, overestimated by at most 1/128. Returns NaN if the histogram is
+   * empty.
+   */
   percentile(percent: number): number {
     const rank = Math.max(1, Math.ceil((percent / 100) * this.count));
     let seen = 0;
@@ -35,7 +38,10 @@ export class Histogram {
   }
 }
 
-/** Each doubling of the value has 2^fineBits buckets; the first two of them are exact. */
+/**
+ * Returns a value's bucket index. Each power of two has 2^`precisionBits` buckets, and values below
+ * 256 are exact.
+ */
 function indexOf(value: number): number {
   const shift = Math.max(0, 31 - Math.clz32(value) - fineBits);
   return (shift << fineBits) + (value >>> shift);

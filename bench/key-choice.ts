@@ -1,13 +1,13 @@
 /**
- * Which key comes next, by its number, as YCSB chooses (Cooper et al., SoCC 2010). Pure: chance is a
- * function that draws from 0 to below 1.
+ * The key distributions of YCSB (Cooper et al., SoCC 2010). Keys are identified by number.
+ * Randomness is injected as a function that returns values in [0, 1).
  */
 type Chance = () => number;
 
 export interface KeySpace {
-  /** Among so many keys the choice is. */
+  /** Number of keys to choose from. */
   readonly keysCount: number;
-  /** So many are there, the newest with the highest number. */
+  /** Number of existing records. The newest has the highest number. */
   readonly recordsCount: number;
 }
 
@@ -22,13 +22,13 @@ export const keyChoices = {
   uniform: ({ keysCount }: KeySpace, chance: Chance): Keys =>
     alike(() => Math.floor(chance() * keysCount)),
 
-  /** Few keys get most commands; which ones, is scattered over all. */
+  /** A few hot keys, scattered over the key space, receive most commands. */
   zipfian({ keysCount }: KeySpace, chance: Chance): Keys {
     const rank = zipfianRanks(keysCount, chance);
     return alike(() => scattered(rank()) % keysCount);
   },
 
-  /** Writes add records, and the newest are read most. */
+  /** Writes insert new records, and reads favour the most recent ones. */
   latest({ keysCount, recordsCount }: KeySpace, chance: Chance): Keys {
     const rank = zipfianRanks(keysCount, chance);
     let nextNew = recordsCount;
@@ -49,8 +49,9 @@ function alike(pick: () => number): Keys {
 const theta = 0.99;
 
 /**
- * Ranks from 0 to below `count`: P(rank) = (rank + 1)^-theta / zeta. Gray et al., Quickly generating
- * billion-record synthetic databases, SIGMOD 1994: exact for the first two, close for the others.
+ * Generates ranks in [0, count) with P(rank) = (rank + 1)^-theta / zeta. The method is from Gray et
+ * al., "Quickly generating billion-record synthetic databases", SIGMOD 1994. It is exact for the
+ * first two ranks and approximate for the rest.
  */
 export function zipfianRanks(count: number, chance: Chance): () => number {
   let zeta = 0;
@@ -65,7 +66,7 @@ export function zipfianRanks(count: number, chance: Chance): () => number {
   };
 }
 
-/** The finalizer of MurmurHash3: every bit of the number moves every bit of the result. */
+/** The MurmurHash3 finalizer: every input bit affects every output bit. */
 function scattered(number: number): number {
   const once = Math.imul(number ^ (number >>> 16), 0x85ebca6b);
   const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35);

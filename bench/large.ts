@@ -1,14 +1,14 @@
 /**
- * One node with more keys than its cache can hold, from the first write to a restart:
+ * Benchmarks one node with more keys than fit in its cache, from the initial load to a restart:
  *
  *   npm run bench:large [-- --keys 10000000] [--bytes 100] [--rate 5000] [--seconds 30]
  *
- *   fill      every key written once, 50 connections with 16 commands at a time
- *   GET, SET  any key, an open loop of `--rate` commands a second
- *   SCAN      all keys by one client
- *   stop      until the process has ended after SIGTERM
- *   start     until it takes commands again, after that and after a kill -9; then until it has
- *             read everything once in the background (`storage_state:ok`)
+ *   fill      writes every key once, using 50 connections and a pipeline depth of 16
+ *   GET, SET  random keys, in an open loop of `--rate` commands per second
+ *   SCAN      one client scans all keys
+ *   stop      time from SIGTERM until the process exits
+ *   start     time until the node accepts commands, after SIGTERM and after kill -9; then
+ *             until its background storage check completes (`storage_state:ok`)
  */
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
@@ -102,7 +102,7 @@ async function print(name: string, tookSeconds: number, cells: readonly string[]
   printRow([name, tookSeconds.toFixed(1), ...cells, ...figures]);
 }
 
-/** NaN: there is no such process. */
+/** Returns NaN if the process does not exist. */
 function cpuOf(pid: number): number {
   try {
     return cpuMicros([pid]);
@@ -111,7 +111,7 @@ function cpuOf(pid: number): number {
   }
 }
 
-/** Fails unless every key comes exactly once. */
+/** Scans the database and throws unless the number of keys returned equals the number written. */
 async function scanAll(): Promise<void> {
   const client = await RawClient.connect(server.port);
   let found = 0;

@@ -1,6 +1,7 @@
 /**
- * One connection of the load generator: it sends what it is given and takes the time of every reply.
- * All connections read into one buffer; redis-parser keeps what is incomplete, so it gets a copy.
+ * One connection of the load generator. It sends requests and measures the latency of each reply.
+ * All connections share one read buffer; redis-parser retains incomplete input, so it is given a
+ * copy.
  */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -12,12 +13,12 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** What becomes of the replies of all connections. */
+/** Collects the latencies and errors of all connections. */
 export interface ReplySink {
-  /** So many replies answer one command. */
+  /** Number of replies that make up one measured operation. */
   readonly repliesCount: number;
   replied(latencyMicros: number): void;
-  /** An error reply; `replied` is told of it too. */
+  /** Called for an error reply, in addition to `onReply`. */
   failed(error: Error): void;
 }
 
@@ -30,7 +31,7 @@ const readBuffer = Buffer.allocUnsafe(64 * 1024);
 
 export class LoadConnection {
   readonly #socket: Socket;
-  /** When each command was due that has no reply yet. */
+  /** The scheduled send time of each command that is awaiting its reply. */
   readonly #due = new Denque<number>();
   readonly #sink: ReplySink;
   readonly #parser: RedisParser;
@@ -66,7 +67,7 @@ export class LoadConnection {
       onread: { buffer: readBuffer, callback },
     });
     this.#socket.on('error', (error) => this.#fail(error));
-    this.#socket.on('close', () => this.#fail(new Error('the server has closed the connection')));
+    this.#socket.on('close', () => this.#fail(new Error('the server closed the connection')));
   }
 
   send(requests: Buffer, count: number, dueMicros: number): void {
@@ -74,7 +75,7 @@ export class LoadConnection {
     this.#socket.write(requests);
   }
 
-  /** Settles when every command has its reply; rejects if the connection closes first. */
+  /** Resolves once all replies have arrived. Rejects if the connection closes first. */
   idle(): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#due.length === 0) return Promise.resolve();
@@ -105,7 +106,7 @@ export class LoadConnection {
   }
 }
 
-/** Since the process began. */
+/** Returns the microseconds since the process started. */
 export function nowMicros(): number {
   return Math.round(performance.now() * 1000);
 }

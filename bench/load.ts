@@ -1,8 +1,8 @@
 /**
- * A load of one kind for some seconds, from within this process. In a closed loop every connection
- * sends so many commands at once and waits for their replies. In an open loop commands are sent when
- * they are due, whatever has become of those before, and a latency begins when its command was due:
- * a moment in which nobody answers shows in all that should have been answered then.
+ * Generates load from this process for a fixed duration. In a closed loop, each connection sends a
+ * pipeline of commands and waits for the replies. In an open loop, commands are sent on a fixed
+ * schedule and latency is measured from the scheduled time. This avoids coordinated omission: a
+ * server stall shows up in every command that was due during it.
  */
 import { Histogram } from './histogram.ts';
 import { type Endpoint, LoadConnection, nowMicros } from './load-connection.ts';
@@ -13,13 +13,13 @@ export type Pace =
   | { readonly kind: 'open'; readonly perSecond: number };
 
 export interface Load {
-  /** The connections spread over them. */
+  /** Connections are distributed round-robin over these endpoints. */
   readonly endpoints: readonly Endpoint[];
   readonly connectionsCount: number;
   readonly pace: Pace;
   readonly traffic: Traffic;
   readonly seconds: number;
-  /** Ends a closed loop earlier. */
+  /** Stops a closed loop early after this many commands. */
   readonly commandsMax?: number;
 }
 
@@ -27,16 +27,19 @@ export interface LoadResult {
   readonly commandsCount: number;
   readonly writesCount: number;
   readonly seconds: number;
-  /** Microseconds, as the counts of a `Histogram`. */
+  /** The bucket counts of a `Histogram` of latencies in microseconds. */
   readonly latencyCounts: Float64Array;
   readonly errorsCount: number;
-  /** Empty if there was none. */
+  /** Empty if no error occurred. */
   readonly firstError: string;
-  /** Of this process. */
+  /** CPU time used by the load generator. */
   readonly cpuMicros: number;
 }
 
-/** Between two looks at what is due and what has come; timers of Node would add a millisecond. */
+/**
+ * Sleep between iterations of the open loop. It uses Atomics.wait, because Node's timers would add
+ * a millisecond.
+ */
 const napMs = 0.25;
 const napCell = new Int32Array(new SharedArrayBuffer(4));
 
@@ -116,9 +119,9 @@ async function runOpen(
   await Promise.all(connections.map((connection) => connection.idle()));
 }
 
-/** In turn. */
 function itemAt<T>(items: readonly T[], index: number): T {
   const item = items[index % items.length];
-  if (item === undefined) throw new Error('a load needs endpoints and connections');
+  if (item === undefined)
+    throw new Error('a load requires at least one endpoint and one connection');
   return item;
 }

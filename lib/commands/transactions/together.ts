@@ -1,7 +1,7 @@
 /**
- * Commands that happen together: the commands of an EXEC or of a script, or one command that needs
- * several keys (RENAME, MSETNX). They run as a unit of work at the node that can change all their
- * keys; where no node can, `apart` is what runs instead.
+ * Runs commands atomically: the commands of an EXEC or a script, or one multi-key command such as
+ * RENAME or MSETNX. They run as a transaction on a node that can update all their keys. If there is
+ * no such node, the `crossShard` fallback runs instead.
  */
 import { assert } from '../../base/assert.ts';
 import { after, isExpected, isLater, type Later, shaped } from '../../base/later.ts';
@@ -21,8 +21,8 @@ import { noOwnerOfAll, refusingApart } from './apart.ts';
 import { Overwrites } from './overwrites.ts';
 
 /**
- * The call of a command inside a unit of work. Written out, because a spread makes an object of
- * another shape, which slows every function that takes both.
+ * Creates the context for a command inside a transaction. The fields are listed explicitly because
+ * a spread would produce a different object shape and slow down every function that receives both.
  */
 export function within(call: Call, unit: Unit, session: Session = call.session): Call {
   return {
@@ -44,13 +44,16 @@ export function within(call: Call, unit: Unit, session: Session = call.session):
   };
 }
 
-/** The unit of work around a command that runs only inside one. */
+/** Returns the enclosing transaction of a command that always runs inside one. */
 export function unitOf({ unit }: Call): Unit {
-  assert(unit !== undefined, 'the command runs inside a unit of work');
+  assert(unit !== undefined, 'this command must run inside a transaction');
   return unit;
 }
 
-/** What a tracking connection learns inside a unit counts once that is committed. */
+/**
+ * Runs with a fork of the connection's tracked contexts, which is merged back only if the
+ * transaction commits.
+ */
 export function withFork<T>(session: Session, unit: Unit, run: () => T): T {
   const { contexts } = session;
   if (contexts === undefined) return run();
@@ -61,27 +64,29 @@ export function withFork<T>(session: Session, unit: Unit, run: () => T): T {
     unit.onCommit(() => contexts.adopt(fork));
     return answer;
   } finally {
-    // Unless a command of the unit has turned tracking on or off.
+    // Restore the contexts, unless a command in the transaction turned tracking on or off.
     if (session.contexts === fork) session.contexts = contexts;
   }
 }
 
 /**
- * One command of a unit, answered in the turn. One that fails leaves nothing behind, but a script
- * keeps what it did before. One that cannot answer in the turn (INFO, KEYS), or concerns the server
- * and not the data (CONFIG, CLIENT), is run once, however often the unit runs.
+ * Runs one command of a transaction synchronously. A failed command is rolled back, but a failed
+ * script keeps its earlier writes. Asynchronous commands (INFO, KEYS) and server commands (CONFIG,
+ * CLIENT) execute only once, even if the transaction restarts.
  */
 export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer[]): Reply {
   const unit = unitOf(call);
-  // Others must not see what a void run does. The commands of a script are looked at one by one.
+  // A speculative run must have no visible side effects. A script's commands are checked
+  // individually.
   const { keys, takesEffectOnCommit } = entry.row;
   const isSeen = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;
   if (unit.isVoid && isSeen) throw notHere;
   const mark = unit.mark();
   const run = (): Reply => unit.once(() => entry.run(call, args));
-  // A new run begins as the user of the first one, so AUTH and HELLO are repeated.
+  // Each attempt starts as the original user, so AUTH and HELLO must run again.
   const isOutside = isSeen && entry.notInScripts && !entry.withoutAuth;
-  // MONITOR shows the run that counts, also commands whose answers are from an earlier one.
+  // MONITOR shows the final attempt, including commands whose replies were cached by an earlier
+  // one.
   const isShown = call.diagnostics.isMonitored && !call.session.isCountedElsewhere;
   const comesFirst = isShown && entry.row.flags.includes('skip_monitor');
   if (comesFirst) call.diagnostics.show(entry, call, args);
@@ -91,7 +96,7 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   return reply;
 }
 
-/** The reply of a handler, also if it fails. */
+/** Runs a handler and converts a failure to an error reply. */
 export function replyOf(handler: Handler, call: Call, args: readonly Buffer[]): Later<Reply> {
   try {
     return shaped(handler(call, args), (reply) => reply, errorReply);
@@ -100,12 +105,12 @@ export function replyOf(handler: Handler, call: Call, args: readonly Buffer[]): 
   }
 }
 
-/** How long the commands of one client may run until others have their turn. */
+/** How long one client's commands may run before yielding to other clients. */
 const turnMs = 20;
 
 /**
- * Runs the first of these commands, as many as fit into a turn. A run that is repeated has no more
- * of them, so that it needs no other keys.
+ * Returns a function that runs as many leading commands as fit into one time slice. A retry never
+ * runs more commands than the previous attempt, so it needs no additional keys.
  */
 export function untilTurnEnds<T>(
   { clock }: Pick<System, 'clock'>,
@@ -127,15 +132,19 @@ export function untilTurnEnds<T>(
 export interface UnitTerms {
   /** See `UnitNeeds`. */
   readonly looksUp?: LookUp | undefined;
-  /** The key that gets elements, if the others only give some. */
+  /** Returns the destination key of a command whose other keys are only sources. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
-  /** It uses no contexts, so another node may run it for a connection that tracks them. */
+  /**
+   * True if the command uses no causal contexts, so it can be forwarded even when the connection
+   * tracks them.
+   */
   readonly travels?: boolean;
 }
 
 /**
- * A command whose keys change together. `keysOf` names them; `handler` runs on a coordinator that
- * answers in the turn where there is one, else (in a ring of more members than copies) key by key.
+ * Wraps `handler` so that it updates the keys returned by `keysOf` atomically, in a transaction
+ * with synchronous reads and writes. If the keys have no common owner, which is possible with more
+ * than N members, `crossShard` runs key by key instead.
  */
 export function asUnit(
   handler: Handler,
@@ -149,7 +158,7 @@ export function asUnit(
     const { db, contexts } = session;
     const keys = keysOf(args);
     const node = ports.keyspace.units.nodeFor(db, keys, targetOf?.(args));
-    // Key by key it takes several turns.
+    // The fallback spans several ticks, so the borrowed arguments must be copied.
     if (node === 'several') return apart(call, copiedAll(args));
     if (node !== 'here' && !call.settledHere) {
       if (contexts === undefined) return delegateOne(call, node, args, keys);
@@ -167,7 +176,7 @@ export function asUnit(
       (unit) => withFork(session, unit, () => unit.once(() => handler(within(call, unit), kept))),
       movesLeft > 0 && !call.settledHere ? () => run(call, kept, movesLeft - 1) : undefined,
     );
-    // Until it has decided it may run again, when the request is overwritten.
+    // Until it has executed, the transaction may restart after the request buffer has been reused.
     if (isLater(answer) && !isExpected(answer)) kept = copiedAll(args);
     return answer;
   };
@@ -176,11 +185,11 @@ export function asUnit(
 
 function asQueue({ ownNames }: Call, args: readonly Buffer[]): readonly QueuedCommand[] {
   const entry = ownNames.find(args);
-  assert(entry !== undefined, 'a handler gets a request by the own name of its command');
+  assert(entry !== undefined, 'a handler must receive its command under the original name');
   return [{ entry, args }];
 }
 
-/** As `asUnit`, for a command that makes no sense key by key. */
+/** Like `atomicHandler`, but rejects the command instead of running it key by key. */
 export function onlyAsUnit(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
@@ -190,7 +199,7 @@ export function onlyAsUnit(
   return asUnit(handler, keysOf, apart, { looksUp, travels: true });
 }
 
-/** Has the peer run one command, whose keys these are. */
+/** Forwards a single command to a peer. `keys` are the command's keys. */
 export function delegateOne(
   call: Call,
   peer: PeerRef,
@@ -202,7 +211,7 @@ export function delegateOne(
   return after(delegate(call, peer, { watched: [], commands: [args], isCounted: true }), onlyReply);
 }
 
-/** The reply of the one command in a batch; a failure may be the batch's own. */
+/** Unwraps the reply of a single-command batch. Throws if the batch or the command failed. */
 function onlyReply(reply: Reply): Reply {
   if (reply instanceof ErrorReply) throw new RelayedError(reply);
   if (!Array.isArray(reply)) return reply;

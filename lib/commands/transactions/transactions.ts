@@ -1,7 +1,7 @@
 /**
- * MULTI, EXEC, DISCARD, WATCH, UNWATCH: commands are queued by the dispatcher, and EXEC runs them
- * as one batch (batches.ts). WATCH remembers the version that a read saw; EXEC reads again, inside,
- * and runs nothing if one differs.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The dispatcher queues the commands, and EXEC runs them
+ * as one batch (batches.ts). WATCH records each key's version. EXEC reads the versions again inside
+ * the transaction and aborts if any has changed.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -24,7 +24,7 @@ import type { Session } from '../session/session.ts';
 import { execWhere } from './batches.ts';
 import { versionNow } from './versions.ts';
 
-/** Keys that one connection may watch at a time. */
+/** Maximum number of keys that one connection may watch. */
 export const watchedKeysMax = 10_000;
 
 function multi({ session }: Call): Reply {
@@ -39,12 +39,12 @@ function discard({ session }: Call): Reply {
   return ok;
 }
 
-/** Forgets the queue and what is watched. */
+/** Discards the MULTI queue and unwatches all keys. */
 export function leaveTransaction(session: Session): void {
   session.queue = undefined;
   session.queueFailed = false;
   session.queuedBytes = 0;
-  // Clearing an empty Map makes a new one inside.
+  // Map.clear() allocates a new table even if the map is empty.
   if (session.watched.size > 0) session.watched.clear();
 }
 
@@ -55,7 +55,9 @@ function watch(call: Call, args: readonly Buffer[]): Later<Reply> {
   const keys = args.slice(1).filter((key) => !session.watched.has(keyText(db, key)));
   if (keys.length === 0) return ok;
   if (session.watched.size + keys.length > watchedKeysMax) {
-    throw new RedisError(`ERR a connection may watch ${watchedKeysMax} keys: UNWATCH forgets them`);
+    throw new RedisError(
+      `ERR a connection may watch at most ${watchedKeysMax} keys; use UNWATCH to release them`,
+    );
   }
   const owned = keys.map(own);
   return after(
@@ -82,7 +84,8 @@ function exec(call: Call): Later<Reply> {
   leaveTransaction(session);
   if (queueFailed) throw new RedisError(abortedByErrors);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');
-  // A peer sends a command alone if nothing depends on it.
+  // Skip the capability check for a single forwarded command, because no other command depends on
+  // it.
   if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports.cluster, queue);
   const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {
     const used = flatOf(allowed, ({ entry, args }) => entry.keysOf(args));
@@ -99,7 +102,10 @@ function changesSubscriptions({ entry }: QueuedCommand): boolean {
   return entry.notInScripts && entry.row.group === 'pubsub';
 }
 
-/** The rules may have changed since: what they forbid is refused in its place. */
+/**
+ * Rechecks the ACL rules, which may have changed since the commands were queued. A denied command
+ * gets an error at its position in the reply.
+ */
 function runAllowed(
   call: Call,
   queue: readonly QueuedCommand[],

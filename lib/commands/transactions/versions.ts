@@ -1,6 +1,6 @@
 /**
- * Versions of keys, for WATCH and for clients that keep what they have read: a text that is another
- * one as soon as the key, or one of its elements, has been written or has expired.
+ * Key versions for WATCH and for caching clients. A version is a string token that changes whenever
+ * the key or one of its elements is written or expires.
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -33,16 +33,17 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
     const { unit } = call;
     if (unit === undefined) return after(version(apart(call, db), [commandName, owned]), String);
     const elements = unit.anyElements(db, owned);
-    // One owner still knows the writes to an earlier life of the key, and another one does not.
+    // Ignore writes to earlier generations of the key, which only some owners may still remember.
     const writes = elements?.seen.filter((dot) => !covered(record.vv, dot)) ?? [];
     return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(writes)}`;
   });
 }
 
 /**
- * What a record has seen is no part of its state: an owner that was away may know of older writes,
- * and what a deleted record has seen is forgotten one day. Only where nothing lives does it tell
- * that a key has lived again. So are the removals of elements forgotten, which their number tells.
+ * True if the key changed between two versions. The record's version vector is not compared: an
+ * owner that was down may know of additional older writes, and tombstones are eventually purged. It
+ * is used only if the key is missing in both versions, to detect that it existed in between.
+ * Element tombstones are purged too, so removals are detected by the element count.
  */
 function differ(before: string, now = ''): boolean {
   const isMissing = before.startsWith(nothingLives) && now.startsWith(nothingLives);
@@ -51,7 +52,10 @@ function differ(before: string, now = ''): boolean {
   return was.state !== is.state || !is.writes.every((dot) => covered(was.writes, dot));
 }
 
-/** A version without its first word, and the writes to its elements. */
+/**
+ * Splits a version into the key's state and the dots of its element writes, dropping the leading
+ * version vector.
+ */
 function partsOf(version: string): { readonly state: string; readonly writes: VersionVector } {
   const [state = '', dots = ''] = version.slice(version.indexOf(' ') + 1).split('|');
   const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, stamp]) => ({
@@ -65,24 +69,27 @@ function newestIn(version: string): Stamp {
   return Math.max(0, ...[...version.matchAll(/:(\d+)/g)].map(([, stamp]) => Number(stamp)));
 }
 
-/** DYN.VERSION, at the node that knows the elements of the key. */
+/** DYN.VERSION. It runs as a transaction, on a node that has the key's elements. */
 export const version: Handler = asUnit(
   (call, args): Later<Reply> => versionNow(call, call.session.db, argument(args, 1)),
   firstKey,
   () => {
-    throw new RedisError('CLUSTERDOWN no node can read the elements of this key now');
+    throw new RedisError('CLUSTERDOWN no node is available to read the elements of this key');
   },
   { travels: true },
 );
 
-/** The call in another database, which its connection need not have selected. */
+/** Creates a context for database `db` without changing the connection's selected database. */
 function apart(call: Call, db: number): Call {
   const { r, w, address, localAddress } = call.session;
   const session = new Session(0, address, localAddress, 0);
   return { ...call, session: Object.assign(session, { db, r, w }) };
 }
 
-/** Equal only for equal states of a key; a value that expires changes it. */
+/**
+ * Encodes a record's state. Equal strings imply equal states, and the string changes when the value
+ * expires.
+ */
 function versionText(record: Record, nowMs: number): string {
   const seen = textOf(record.vv);
   if (liveSiblings(record, nowMs).length === 0) return nothingLives + seen;
@@ -94,7 +101,7 @@ function textOf(dots: VersionVector): string {
   return dots.map(({ actor, stamp }) => `${actor}:${stamp}`).join(',');
 }
 
-/** Whether any of these keys has another version than WATCH saw. */
+/** True if any of the keys has changed since WATCH. */
 export function haveChanged(call: Call, watched: readonly Watched[]): Later<boolean> {
   if (watched.length === 0) return false;
   const keys = watched.map(({ key }) => key);

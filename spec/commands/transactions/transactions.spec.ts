@@ -8,7 +8,7 @@ import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('MULTI', () => {
-  it('queues, and EXEC answers everything in order', async () => {
+  it('queues commands and returns their replies in order on EXEC', async () => {
     const frame = new Frame();
     const session = frame.connect();
     expect(frame.now(session, 'multi')).to.equal('+OK');
@@ -19,7 +19,7 @@ describe('MULTI', () => {
     expect(await frame.run(session, 'GET k')).to.equal('2');
   });
 
-  it('keeps the bytes of what it queues', async () => {
+  it('copies the arguments of queued commands', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -29,7 +29,7 @@ describe('MULTI', () => {
     expect(await frame.run(session, 'exec')).to.deep.equal(['kept']);
   });
 
-  it('learns in one run which keys all its scripts make', async () => {
+  it('discovers the undeclared keys of all queued scripts in a single speculative run', async () => {
     const frame = new Frame();
     const session = frame.connect();
     const script = "redis.call('SET', 'job:' .. ARGV[1], 1) return redis.call('PUBLISH', 'new', 1)";
@@ -42,14 +42,14 @@ describe('MULTI', () => {
     expect(frame.units.runs).to.equal(2);
   });
 
-  it('answers an empty transaction with an empty array', async () => {
+  it('returns an empty array for an empty transaction', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
     expect(await frame.run(session, 'exec')).to.deep.equal([]);
   });
 
-  it('is not nested, and goes on after the attempt', async () => {
+  it('rejects a nested MULTI or WATCH without aborting the transaction', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -59,7 +59,7 @@ describe('MULTI', () => {
   });
 
   for (const line of ['GET', 'NO SUCH', 'CLIENT FOO', 'SHUTDOWN']) {
-    it(`is discarded by EXEC when '${line}' was refused`, async () => {
+    it(`aborts EXEC after '${line}' was rejected while queueing`, async () => {
       const frame = new Frame();
       const session = frame.connect();
       frame.now(session, 'multi');
@@ -72,7 +72,7 @@ describe('MULTI', () => {
     });
   }
 
-  it('refuses inside it what must not be there', () => {
+  it('rejects SHUTDOWN inside a transaction', () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -82,7 +82,7 @@ describe('MULTI', () => {
     expect(frame.shutdowns).to.equal(0);
   });
 
-  it('leaves an error in its place and runs the rest', async () => {
+  it('reports a runtime error at its position in the EXEC reply and runs the remaining commands', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -94,7 +94,7 @@ describe('MULTI', () => {
     ]);
   });
 
-  it('is ended by DISCARD and by RESET', async () => {
+  it('discards the queued commands on DISCARD and RESET', async () => {
     const frame = new Frame();
     const session = frame.connect();
     for (const end of ['discard', 'reset']) {
@@ -107,7 +107,7 @@ describe('MULTI', () => {
     expect(await frame.run(session, 'GET k')).to.equal(null);
   });
 
-  it('lets SELECT take effect for the commands behind it', async () => {
+  it('applies a queued SELECT to the commands after it', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -117,7 +117,7 @@ describe('MULTI', () => {
     expect(await frame.run(session, 'GET k')).to.equal('v');
   });
 
-  it('closes a client whose queue passes client-query-buffer-limit', () => {
+  it('disconnects a client whose MULTI queue exceeds client-query-buffer-limit', () => {
     const frame = new Frame();
     frame.settings.set([['client-query-buffer-limit', '1mb']]);
     const session = frame.connect();
@@ -129,8 +129,8 @@ describe('MULTI', () => {
   });
 });
 
-describe('EXEC as a unit of work', () => {
-  it('answers each command by what those before it have done, stored or not', async () => {
+describe('atomic EXEC', () => {
+  it('lets each command see the uncommitted writes of earlier commands', async () => {
     const frame = new Frame();
     const session = frame.connect();
     await frame.run(session, 'SET old 5');
@@ -147,7 +147,7 @@ describe('EXEC as a unit of work', () => {
     ]);
   });
 
-  it('runs from the start when a key has to be loaded, and counts each command once', async () => {
+  it('restarts when a key must be loaded, and counts each command only once in the statistics', async () => {
     const frame = new Frame();
     const session = frame.connect();
     await frame.run(session, 'SET cold 1');
@@ -158,7 +158,7 @@ describe('EXEC as a unit of work', () => {
     expect(await frame.run(session, 'INFO commandstats')).to.match(/cmdstat_incr:calls=3,/);
   });
 
-  it('keeps nothing of a command that fails', async () => {
+  it('leaves no writes from a command that fails', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -171,7 +171,7 @@ describe('EXEC as a unit of work', () => {
     expect(await frame.run(session, 'MGET a b c')).to.deep.equal([null, null, 'x']);
   });
 
-  it('is UNCERTAIN as a whole when its commit is', async () => {
+  it('replies UNCERTAIN for the whole transaction when its commit is uncertain', async () => {
     const frame = new Frame();
     const session = frame.connect();
     frame.coordinator.refuse.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
@@ -181,14 +181,14 @@ describe('EXEC as a unit of work', () => {
   });
 });
 
-/** A ring in which no node can change all keys together. */
+/** Simulates a ring in which no node can update all keys atomically. */
 function wideRing(options: ConstructorParameters<typeof Frame>[0] = {}): Frame {
   const frame = new Frame(options);
   frame.units.isOff = true;
   return frame;
 }
 
-describe('EXEC where no node owns all keys', () => {
+describe('EXEC when no node owns all keys', () => {
   const started: string[] = [];
   const slow = (name: string, overlaps: boolean): Command => ({
     name,
@@ -211,7 +211,7 @@ describe('EXEC where no node owns all keys', () => {
   });
   const rows = [...commandTable, slow('point', true), slow('alone', false)];
 
-  it('starts point commands in one go, and waits around any other', async () => {
+  it('starts overlappable commands concurrently and runs all others exclusively', async () => {
     const frame = wideRing({ rows });
     const session = frame.connect();
     frame.now(session, 'multi');
@@ -223,7 +223,7 @@ describe('EXEC where no node owns all keys', () => {
     );
   });
 
-  it('lets others run between many commands, and answers them in order', async () => {
+  it('serves other clients during a long EXEC and keeps its replies in order', async () => {
     const frame = wideRing();
     const [session, other] = [frame.connect(), frame.connect()];
     frame.now(session, 'multi');
@@ -238,7 +238,7 @@ describe('EXEC where no node owns all keys', () => {
     expect(order).to.deep.equal(['+PONG', 'exec']);
   });
 
-  it('is UNCERTAIN as a whole when the outcome of one write is', async () => {
+  it('replies UNCERTAIN for the whole batch when one write is uncertain', async () => {
     const frame = wideRing();
     const session = frame.connect();
     frame.coordinator.refuse.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
@@ -247,7 +247,7 @@ describe('EXEC where no node owns all keys', () => {
     expect(await frame.run(session, 'exec')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
   });
 
-  it('leaves a refusal that certainly changed nothing in its place', async () => {
+  it('reports a write that was definitely rejected at its position in the EXEC reply', async () => {
     const frame = wideRing();
     const session = frame.connect();
     frame.coordinator.refuse.set('b', new RedisError('CLUSTERDOWN need 2 replicas, 1 reachable'));
@@ -276,23 +276,23 @@ describe('WATCH', () => {
     return await frame.run(session, 'exec');
   }
 
-  it('lets EXEC run when nothing changed', async () => {
+  it('lets EXEC run when no watched key has changed', async () => {
     expect(await watched()).to.deep.equal(['+OK']);
     expect(await watched('SET another 1', 'GET old', 'DEL new')).to.deep.equal(['+OK']);
   });
 
   const changes = ['SET old 2', 'SET old 1', 'DEL old', 'SET new 1', 'EXPIRE old 100', 'wait'];
   for (const change of changes) {
-    it(`makes EXEC answer a null array after '${change}'`, async () => {
+    it(`aborts EXEC with a null array after '${change}'`, async () => {
       expect(await watched(change)).to.equal('*nil');
     });
   }
 
-  it('notices a key that came and went', async () => {
+  it('aborts EXEC when a watched key was created and deleted again', async () => {
     expect(await watched('SET new 1', 'DEL new')).to.equal('*nil');
   });
 
-  it('sees no change where an owner that was away knows of older writes', async () => {
+  it('does not abort EXEC when a returning owner adds only older writes to the version vector', async () => {
     const frame = new Frame({ n: 3 });
     const session = frame.connect();
     for (const line of ['SET k 1', 'SET gone 1', 'DEL gone']) await frame.run(session, line);
@@ -307,7 +307,7 @@ describe('WATCH', () => {
     expect(await frame.run(session, 'exec')).to.deep.equal(['1']);
   });
 
-  it('watches the key of the database it was given in', async () => {
+  it('watches the key in the database that was selected at the time of WATCH', async () => {
     const frame = new Frame();
     const [session, other] = [frame.connect(), frame.connect()];
     await frame.run(session, 'watch k');
@@ -325,7 +325,7 @@ describe('WATCH', () => {
     expect(await frame.run(session, 'exec')).to.equal('*nil');
   });
 
-  it('keeps the first version it saw when asked again', async () => {
+  it('keeps the original version when a key is watched twice', async () => {
     const frame = new Frame();
     const [session, other] = [frame.connect(), frame.connect()];
     await frame.run(session, 'watch k');
@@ -336,7 +336,7 @@ describe('WATCH', () => {
   });
 
   for (const end of ['unwatch', 'exec', 'discard']) {
-    it(`is forgotten by ${end.toUpperCase()}`, async () => {
+    it(`unwatches all keys on ${end.toUpperCase()}`, async () => {
       const frame = new Frame();
       const [session, other] = [frame.connect(), frame.connect()];
       await frame.run(session, 'watch k');
@@ -348,7 +348,7 @@ describe('WATCH', () => {
     });
   }
 
-  it('is bounded per connection', async () => {
+  it('limits the number of watched keys per connection', async () => {
     const frame = new Frame();
     const session = frame.connect();
     const keys = Array.from({ length: watchedKeysMax }, (_, index) => `k${index}`);
