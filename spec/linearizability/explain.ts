@@ -1,21 +1,22 @@
 /**
- * Why no order explains a history. It is gone through in time, with everything that may be the case
- * at each moment; the answer at which nothing is left is the contradiction, and the story of it
- * begins where least was in doubt before.
+ * Produces a short counterexample for a history that is not linearizable. The history is replayed
+ * in time order while every possible model state is tracked. The reply that leaves no possible
+ * state is the contradiction, and the counterexample starts at the least ambiguous point shortly
+ * before it.
  */
 import { endOf, type Operation } from './history.ts';
 import type { Model } from './search.ts';
 
 export interface Explanation<State> {
-  /** What may have been there when the story begins. */
+  /** The possible model states at the start of the counterexample. */
   readonly before: readonly State[];
-  /** As few as contradict one another, in the order of their calls. */
+  /** A minimal set of operations that contradict each other, in call order. */
   readonly operations: readonly Operation[];
-  /** What else was under way. */
+  /** The other operations that were in flight during the counterexample. */
   readonly context: readonly Operation[];
 }
 
-/** A state, and the operations that have led to it while they are still under way. */
+/** A possible model state, and the in-flight operations that have already taken effect in it. */
 interface Case<State> {
   readonly state: State;
   readonly done: ReadonlySet<Operation>;
@@ -33,12 +34,12 @@ interface Event {
 }
 
 const casesMax = 2000;
-/** Steps of the model that a shorter story is worth. */
+/** Maximum number of model steps to spend on shrinking a counterexample. */
 const shorteningMax = 50_000;
-/** The story begins so many events before its end. */
+/** Bounds on the length of a counterexample, in call and return events. */
 const [storyMin, storyMax] = [16, 60];
 
-/** undefined: too much may have been the case. */
+/** Returns a counterexample, or undefined if there are too many possible states to track. */
 export function explain<State>(
   history: readonly Operation[],
   model: Model<State>,
@@ -95,7 +96,7 @@ function eventsOf(history: readonly Operation[]): readonly Event[] {
     .sort((a, b) => a.atMs - b.atMs);
 }
 
-/** The last of the moments at which least was in doubt. */
+/** Returns the index of the last frontier with the fewest possible states and pending replies. */
 function beginningOf<State>(moments: readonly Moment<State>[]): number {
   const doubts = moments.map(({ cases, running }) => {
     return cases.length + running.filter(({ reply }) => reply !== undefined).length;
@@ -104,8 +105,9 @@ function beginningOf<State>(moments: readonly Moment<State>[]): number {
 }
 
 /**
- * What may be the case after an event; undefined: too much. Operations that are not `certain` may
- * have had another answer, or never taken effect.
+ * Returns the possible states after an event, or undefined if there are too many. Operations
+ * outside `certain` are treated as indeterminate: they may have had any reply, or never taken
+ * effect.
  */
 function advance<State>(
   { cases, running }: Moment<State>,
@@ -149,7 +151,7 @@ function unanswered({ reply: _, ...operation }: Operation): Operation {
   return operation;
 }
 
-/** Leaves out ever smaller parts, as long as what is left is enough. */
+/** Shrinks `all` by removing ever smaller slices, as long as the remainder satisfies `isEnough`. */
 function fewest<T>(all: readonly T[], isEnough: (some: readonly T[]) => boolean): readonly T[] {
   let few = all;
   for (let size = few.length >> 1; size >= 1; ) {

@@ -1,34 +1,36 @@
-/** What clients asked, what they were told, and when: all that the checker judges by. */
+/** The input of the linearizability checker: client requests, their replies and their timing. */
 
 export interface Operation {
-  /** Unique in its history. */
+  /** Unique within one history. */
   readonly id: number;
-  /** The connection: a WATCH holds for the transactions of its own. */
+  /** Identifies the connection. A WATCH applies only to transactions on the same connection. */
   readonly client: number;
-  /** Index of the node that was asked. */
+  /** Index of the node that received the request. */
   readonly node: number;
-  /** A command, its name in lower case. */
+  /** The command name in lower case, followed by its arguments. */
   readonly words: readonly string[];
-  /** The commands of an EXEC. */
+  /** For EXEC, the queued commands. */
   readonly queue?: readonly (readonly string[])[];
-  /** Keys that an EXEC depends on. */
+  /** For EXEC, the watched keys. */
   readonly watched?: readonly string[];
-  /** No two moments of a history are equal. */
+  /** When the request was sent. All call and return times in a history are distinct. */
   readonly calledMs: number;
-  /** Missing: it may take effect at any time after its call. */
+  /**
+   * When the reply arrived. If absent, the operation may take effect at any time after its call.
+   */
   readonly returnedMs?: number;
-  /** Missing: it took effect while it ran, or never. */
+  /** Absent if the outcome is unknown: the operation took effect while in flight, or not at all. */
   readonly reply?: Reply;
 }
 
-/** `-` begins an error. Statuses and bulk strings are both text. */
+/** A decoded reply. Status replies and bulk strings are both strings; errors start with `-`. */
 export type Reply = string | number | null | readonly Reply[];
 
 export function endOf({ returnedMs }: Operation): number {
   return returnedMs ?? Number.POSITIVE_INFINITY;
 }
 
-/** One line for people. */
+/** Formats an operation as one line of a failure report. */
 export function lineOf(operation: Operation, sinceMs = 0): string {
   const { client, node, words, queue, watched, calledMs, returnedMs, reply } = operation;
   const from = (calledMs - sinceMs).toFixed(3).padStart(9);

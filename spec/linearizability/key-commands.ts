@@ -1,4 +1,4 @@
-/** Commands for keys of any type: whether they are there, until when, and under which name. */
+/** Models of the generic key commands: existence, deletion, expiry, renaming and copying. */
 import {
   Between,
   type CommandTable,
@@ -15,7 +15,7 @@ import type { Entry, Span, Turn } from './keyspace.ts';
 
 const secondMs = 1000;
 
-/** Whether `a` is later; a key without a deadline has the latest of all. */
+/** True if expiry time `a` is later than `b`. A missing expiry counts as infinitely late. */
 function isLater(a: Span, b: Span | undefined, decide: Decide): boolean {
   if (b === undefined || a.toMs < b.fromMs) return false;
   return a.fromMs > b.toMs || decide();
@@ -38,19 +38,19 @@ function expire(way: string) {
   });
 }
 
-/** TTL and its kin: -2 without a key, -1 without a deadline. */
+/** Models TTL and related commands, which return -2 for a missing key and -1 for no expiry. */
 function tell(toldOf: (turn: Turn, deadline: Span) => Span, unitMs: number) {
   return onKey((turn, _key, entry) => {
     if (entry === undefined) return -2;
     if (entry.deadline === undefined) return -1;
     const { fromMs, toMs } = toldOf(turn, entry.deadline);
     const told = (ms: number): number => Math.max(0, ms / unitMs);
-    // Rounded one way or the other.
+    // The server may round in either direction.
     return new Between({ fromMs: told(fromMs - unitMs), toMs: told(toMs + unitMs) });
   });
 }
 
-/** RENAME and its kin; undefined: done. */
+/** Models RENAME, RENAMENX and COPY. Returns the reason for failure, or undefined on success. */
 function transfer(
   turn: Turn,
   [source = '', target = '']: readonly string[],

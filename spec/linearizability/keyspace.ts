@@ -1,20 +1,20 @@
 /**
- * The keys of one Redis, as they are between two operations, and as one operation finds and leaves
- * them. Nobody knows at which instant an operation took effect, nor how exact the clocks are, so
- * the end of a key's life is a span of time: within it a command may find the key, or not.
+ * The keyspace of the sequential Redis model: an immutable state between operations, and a mutable
+ * view for one operation. The instant at which an operation takes effect is unknown and clocks are
+ * inexact, so an expiry time is an interval, during which a command may or may not find the key.
  */
 import type { Decide } from './decisions.ts';
 
-/** An element, and what it has: a field its value, a member of a sorted set its score. */
+/** A collection element, followed by its value (hash field) or score (sorted set member). */
 export type Item = readonly string[];
 
 export interface Elements {
   readonly type: 'hash' | 'set' | 'list' | 'zset';
-  /** Equal contents are in equal order. */
+  /** Kept in canonical order, so that equal collections compare equal. */
   readonly items: readonly Item[];
 }
 
-/** A text, or a collection. */
+/** A string or a collection. */
 export type Value = string | Elements;
 
 export interface Span {
@@ -24,23 +24,23 @@ export interface Span {
 
 export interface Entry {
   readonly value: Value;
-  /** When it expires. */
+  /** The interval within which the key expires. */
   readonly deadline?: Span | undefined;
 }
 
 export interface Clocks {
-  /** What the wall clock shows when the history's time is 0. */
+  /** Wall-clock time at time 0 of the history. */
   readonly epochMs: number;
-  /** How far two nodes may disagree on what time it is. */
+  /** Maximum clock skew between two nodes. */
   readonly errorMs: number;
-  /** How far they may all be from what it is. */
+  /** Maximum difference between the nodes' clocks and the true wall-clock time. */
   readonly wallErrorMs: number;
 }
 
 export class Keyspace {
   static readonly empty = new Keyspace(new Map(), new Set());
   readonly entries: ReadonlyMap<string, Entry>;
-  /** `client key`: the client watches the key, and nobody has written it since. */
+  /** Holds `client key` for each watched key that has not been written since the WATCH. */
   readonly watches: ReadonlySet<string>;
   #text: string | undefined;
 
@@ -49,7 +49,7 @@ export class Keyspace {
     this.watches = watches;
   }
 
-  /** Equal for equal contents. */
+  /** A canonical representation: equal keyspaces produce equal strings. */
   get text(): string {
     this.#text ??= [...this.#lines()].sort().join('  ');
     return this.#text;
@@ -64,14 +64,16 @@ export class Keyspace {
   }
 }
 
-/** What one operation sees and does. Time stands still in it, as in Redis. */
+/**
+ * A copy-on-write view of the keyspace for one operation. As in Redis, time is frozen during it.
+ */
 export class Turn {
   readonly #before: Keyspace;
-  /** When it ran, somewhere in between. */
+  /** The interval within which the operation took effect. */
   readonly #when: Span;
   readonly #clocks: Clocks;
   readonly decide: Decide;
-  /** Whether a key with a deadline is found, once that has been decided. */
+  /** Remembers whether each expiring key was found, so that repeated lookups agree. */
   readonly #isThere = new Map<string, boolean>();
   #entries: Map<string, Entry> | undefined;
   #watches: Set<string> | undefined;
@@ -83,7 +85,7 @@ export class Turn {
     this.decide = decide;
   }
 
-  /** The keyspace that it leaves: the same object, if it has changed nothing. */
+  /** The resulting keyspace, which is the original object if nothing changed. */
   get after(): Keyspace {
     if (this.#entries === undefined && this.#watches === undefined) return this.#before;
     return new Keyspace(
@@ -107,7 +109,7 @@ export class Turn {
     this.#touch(key);
   }
 
-  /** False: it is not there. */
+  /** Returns false if the key does not exist. */
   remove(key: string): boolean {
     if (this.find(key) === undefined) return false;
     this.#entries ??= new Map(this.#before.entries);
@@ -121,30 +123,30 @@ export class Turn {
     this.#watches.add(`${client} ${key}`);
   }
 
-  /** Whether nobody has written the key since the client began to watch it. */
+  /** Removes a watch. Returns true if the key has not been written since the WATCH. */
   unwatch(client: number, key: string): boolean {
     this.#watches ??= new Set(this.#before.watches);
     return this.#watches.delete(`${client} ${key}`);
   }
 
-  /** The instant so many milliseconds from now. */
+  /** Returns the interval that contains the instant `ms` milliseconds from now. */
   in(ms: number): Span {
     const { errorMs } = this.#clocks;
     return { fromMs: this.#when.fromMs + ms - errorMs, toMs: this.#when.toMs + ms + errorMs };
   }
 
-  /** The instant that a wall clock shows as this. */
+  /** Converts a wall-clock time to an interval of history time. */
   at(wallMs: number): Span {
     const { epochMs, wallErrorMs } = this.#clocks;
     return { fromMs: wallMs - epochMs - wallErrorMs, toMs: wallMs - epochMs + wallErrorMs };
   }
 
-  /** How long it is until then. */
+  /** Returns bounds on the time remaining until the given interval. */
   until({ fromMs, toMs }: Span): Span {
     return { fromMs: fromMs - this.#when.toMs, toMs: toMs - this.#when.fromMs };
   }
 
-  /** As a wall clock shows it. */
+  /** Converts an interval of history time to wall-clock time. */
   onWall({ fromMs, toMs }: Span): Span {
     const { epochMs, wallErrorMs } = this.#clocks;
     return { fromMs: fromMs + epochMs - wallErrorMs, toMs: toMs + epochMs + wallErrorMs };

@@ -1,10 +1,10 @@
 /**
- * Which commands clients send: few keys, and a handful of commands that people use together, drawn
- * anew for each history, since all of them at once would hide one another.
+ * Generates the requests of a linearizability test. Each history uses two keys and a random handful
+ * of related commands. Using all commands at once would let one command mask a bug in another.
  */
 import type { SeededRandom } from '../sim/seeded-random.ts';
 
-/** One thing that a client does; a transaction may watch keys and read them first. */
+/** A single command, or a transaction that may watch keys first. */
 export interface Request {
   readonly commands: readonly (readonly string[])[];
   readonly isTransaction?: boolean;
@@ -14,16 +14,16 @@ export interface Request {
 interface Draw {
   readonly random: SeededRandom;
   readonly key: string;
-  /** Another key of the same slot. */
+  /** A second key in the same slot. */
   readonly other: string;
-  /** A number that nothing else writes. */
+  /** A numeric value that is unique within the history. */
   readonly value: string;
 }
 
 type Maker = (draw: Draw) => readonly string[];
 
 const ttls = ['30', '100', '350'] as const;
-/** In the year 2100. */
+/** An expiry time in the year 2100. */
 const farMs = '4102444800000';
 const elements = ['e', 'f', 'g'] as const;
 const element = ({ random }: Draw): string => random.pick(elements);
@@ -105,13 +105,13 @@ const makers = {
 type Kind = keyof typeof makers;
 
 interface Mix {
-  /** Always there, twice as often. */
+  /** Commands that every history uses, with double weight. */
   readonly always: readonly Kind[];
-  /** Some of them. */
+  /** Commands from which each history picks a random subset. */
   readonly some: readonly Kind[];
-  /** How many requests are transactions. */
+  /** Fraction of requests that are transactions. */
   readonly transactions?: number;
-  /** How many of these watch a key. */
+  /** Fraction of transactions that watch a key. */
   readonly watching?: number;
 }
 
@@ -141,7 +141,9 @@ const mixes = {
     always: ['set', 'rename'],
     some: ['get', 'renamenx', 'copy', 'copynx', 'exists', 'msetnx', 'del', 'incr'],
   },
-  /** Many at once can be judged quickly: each answer says when it was given. */
+  /**
+   * Cheap to check even at high concurrency, because counter replies reveal the execution order.
+   */
   tallies: { always: ['incr', 'get'], some: ['incrby', 'exists'], transactions: 0.3 },
   transactions: {
     always: ['get', 'set'],
@@ -181,7 +183,7 @@ const mixes = {
 export type MixName = keyof typeof mixes;
 export const mixNames = Object.keys(mixes) as readonly MixName[];
 
-/** Draws the requests of all clients of one history. */
+/** Generates random requests for all clients of one history. */
 export class RequestMix {
   readonly #random: SeededRandom;
   readonly #keys: readonly string[];
@@ -190,7 +192,7 @@ export class RequestMix {
   readonly #watching: number;
   #values = 0;
 
-  /** `group` tells its keys from those of other histories. */
+  /** `group` is the hash tag that separates this history's keys from those of other histories. */
   constructor(random: SeededRandom, name: MixName, group: string) {
     const { always, some, transactions = 0, watching = 0 }: Mix = mixes[name];
     this.#random = random;
@@ -217,7 +219,7 @@ export class RequestMix {
     return maker({ random: this.#random, key, other, value });
   }
 
-  /** Mostly the first: clients are to meet. */
+  /** Picks the first key most of the time, so that clients contend for it. */
   #key(): string {
     return this.#keys[this.#random.chance(0.8) ? 0 : 1] ?? '';
   }

@@ -1,13 +1,13 @@
-/** Clients that do one thing after the other, and write down what they were told. */
+/** Sends the requests of sequential clients and records them, with their replies, as a history. */
 import type { Operation, Reply } from './history.ts';
 import type { Request } from './mix.ts';
 
 export interface Connection {
-  /** Rejects if there will be no answer. */
+  /** Rejects if no reply will arrive. */
   send(words: readonly string[]): PromiseLike<Reply>;
 }
 
-/** Certainly not done; the answer says so. */
+/** Errors which guarantee that the command was not executed. */
 export const refusals = /^-(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
 const doubts = /^-(UNCERTAIN|ERR internal error)/;
 
@@ -15,7 +15,7 @@ type Asked = Pick<Operation, 'client' | 'node' | 'words' | 'queue' | 'watched'>;
 
 export class Recorder {
   readonly operations: Operation[] = [];
-  /** Errors that say nothing of the data, by their text. */
+  /** Counts of refusals and indeterminate errors, by message. */
   readonly troubles = new Map<string, number>();
   readonly #nowMs: () => number;
   #lastMs = 0;
@@ -25,7 +25,7 @@ export class Recorder {
     this.#nowMs = nowMs;
   }
 
-  /** False: nothing is known of the answer, or there was none. */
+  /** Sends and records a request. Returns false if it was refused or its outcome is unknown. */
   async perform(
     connection: Connection,
     { client, node }: Pick<Operation, 'client' | 'node'>,
@@ -63,20 +63,20 @@ export class Recorder {
       return true;
     }
     this.troubles.set(trouble, (this.troubles.get(trouble) ?? 0) + 1);
-    // A command of several keys may be refused for one, and done for the other.
+    // A multi-key command may be refused for one key and applied to another.
     const isUndone = refusals.test(trouble) && reply === trouble && asked.words[0] !== 'mset';
     if (!isUndone) this.operations.push(begun);
     return false;
   }
 
-  /** Later than all before it. */
+  /** Returns the current time, adjusted to be strictly increasing. */
   #moment(): number {
     this.#lastMs = Math.max(this.#nowMs(), this.#lastMs + 1e-6);
     return this.#lastMs;
   }
 }
 
-/** The error in an answer that says nothing of the data. */
+/** Returns the first refusal or indeterminate error in a reply, searching nested arrays too. */
 function troubleIn(reply: Reply): string | undefined {
   if (typeof reply === 'string') {
     return refusals.test(reply) || doubts.test(reply) ? reply : undefined;

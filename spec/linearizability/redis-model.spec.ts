@@ -1,4 +1,6 @@
-/** The model is right if redis-server, which is sequential, never contradicts it. */
+/**
+ * Validates the model against redis-server, which is sequential and so must never contradict it.
+ */
 import { expect } from 'chai';
 import { describeWith, RealRedis } from '../support/server-process.ts';
 import { judge, textOf } from './checker.ts';
@@ -7,7 +9,7 @@ import { playHistory } from './socket-clients.ts';
 const histories = 100;
 
 describeWith('redis-server', 'the sequential model', () => {
-  it('explains whatever redis-server answers to clients that meet on few keys', async () => {
+  it('accepts every history that redis-server produces under key contention', async () => {
     const redis = await RealRedis.start();
     try {
       for (let seed = 1; seed <= histories; seed += 1) {

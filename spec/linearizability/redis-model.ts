@@ -1,4 +1,4 @@
-/** One Redis that does one thing after the other, as far as the tables know its commands. */
+/** A sequential model of Redis, limited to the commands in the model's command tables. */
 import { collectionCommands } from './collection-commands.ts';
 import { Between, type CommandModel, type Expected } from './command-model.ts';
 import { everyOutcome } from './decisions.ts';
@@ -12,12 +12,12 @@ const table: ReadonlyMap<string, CommandModel> = new Map(
   Object.entries({ ...stringCommands, ...keyCommands, ...collectionCommands }),
 );
 
-/** They answer the same, whether or not there was an expiry to take away or a value to replace. */
+/** Commands whose reply does not reveal whether they removed an expiry or replaced a value. */
 const untelling: ReadonlySet<string> = new Set(['getex', 'hset', 'zadd']);
 
 function modelOf(name = ''): CommandModel {
   const found = table.get(name);
-  if (found === undefined) throw new Error(`the model does not know ${name}`);
+  if (found === undefined) throw new Error(`the model does not implement ${name}`);
   return found;
 }
 
@@ -28,7 +28,7 @@ export function keysOf({ words, queue = [], watched = [] }: Operation): readonly
   return [...watched, ...[...own, ...queue].flatMap(([one, ...rest]) => modelOf(one).keys(rest))];
 }
 
-/** What promises nothing across its keys becomes an operation for each of them. */
+/** Splits a multi-key command that is not atomic across keys into one operation per key. */
 export function splitByKey(operation: Operation): readonly Operation[] {
   const { words, reply } = operation;
   const [name, ...args] = words;
@@ -48,7 +48,7 @@ function run(turn: Turn, { client, words, queue = [], watched = [], reply }: Ope
   }
   if (name !== 'exec') return modelOf(name).run(turn, args);
   const areUnchanged = watched.map((key) => turn.unwatch(client, key)).every((isSo) => isSo);
-  // It may give up without need, but not go on without right.
+  // EXEC may abort spuriously, but must never commit after a watched key has changed.
   if (!areUnchanged || reply === null) return null;
   return queue.map(([one, ...rest]) => modelOf(one).run(turn, rest) as Reply);
 }

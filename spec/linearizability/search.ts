@@ -1,21 +1,22 @@
 /**
- * Is there an order in which the operations of a history could have happened one after the other,
- * each at some instant between its call and its return, with these very answers? Wing and Gong's
- * search (1993): take any operation that no other has ended before, apply it to the model, go on, or
- * go back. It remembers which sets of operations have led to which states, and goes there only once
- * (Lowe, "Testing for linearizability", 2017).
+ * Searches for a linearization of a history: a sequential order that produces the recorded replies,
+ * with each operation taking effect between its call and its return. This is Wing and Gong's
+ * algorithm (1993): pick an operation that no remaining operation precedes, apply it to the model,
+ * and continue or backtrack. Each combination of applied operations and model state is visited only
+ * once (Lowe, "Testing for linearizability", 2017).
  *
- * An operation without an answer may be left out, or take effect until its end, if it has one.
+ * An operation without a reply may be omitted, or take effect at any point before its return time,
+ * if it has one.
  */
 import { endOf, type Operation } from './history.ts';
 
 export interface Model<State> {
   readonly initial: State;
-  /** Equal for equal states. */
+  /** Returns a canonical representation: equal states produce equal strings. */
   textOf(state: State): string;
-  /** The states in which the operation may leave this one if it is answered as it was. */
+  /** Returns the states that can result from the operation, given its recorded reply. */
   after(state: State, operation: Operation): readonly State[];
-  /** Whether the answer of the operation says if it has changed anything. */
+  /** True if the operation's reply reveals whether it changed the state. */
   isTelling(operation: Operation): boolean;
 }
 
@@ -29,9 +30,12 @@ interface Step<State> {
 
 interface Frame<State> {
   readonly taken: number;
-  /** The latest call of all that have taken effect: what ended before it is too late now. */
+  /**
+   * Latest call time of any applied operation. Operations that returned earlier can no longer be
+   * applied.
+   */
   readonly latestCallMs: number;
-  /** No operation before it can take effect any more. */
+  /** Index of the first operation that can still be applied. */
   readonly first: number;
   readonly steps: readonly Step<State>[];
   next: number;
@@ -39,7 +43,7 @@ interface Frame<State> {
 
 const stepsMaxUsual = 200_000;
 
-/** `undecided`: not within so many steps. */
+/** Returns `undecided` if the search reaches its step limit. */
 export function search<State>(
   history: readonly Operation[],
   model: Model<State>,
@@ -53,7 +57,7 @@ class Search<State> {
   readonly #model: Model<State>;
   readonly #isDone: boolean[];
   readonly #visited = new Set<string>();
-  /** Operations with an answer that have not taken effect. */
+  /** Number of operations that have a reply and have not been applied yet. */
   #left: number;
 
   constructor(history: readonly Operation[], model: Model<State>) {
@@ -97,7 +101,7 @@ class Search<State> {
     return { taken, latestCallMs, first, steps: this.#steps(state, latestCallMs, first), next: 0 };
   }
 
-  /** What may happen next. */
+  /** Returns the operations that can be applied next, each with its resulting state. */
   #steps(state: State, latestCallMs: number, first: number): readonly Step<State>[] {
     const [certain, doubtful]: [Step<State>[], Step<State>[]] = [[], []];
     let soonestEndMs = Number.POSITIVE_INFINITY;
@@ -118,7 +122,7 @@ class Search<State> {
       const states = this.#model.after(state, operation);
       const changesNothing = states.length === 1 && states[0] === state;
       if (isAnswered(operation)) {
-        // Later it would change nothing either, and nothing has to happen before it.
+        // A read-only operation that nothing must precede can be applied now, without branching.
         const mayBeFirst = operation.calledMs < soonestEndMs && this.#model.isTelling(operation);
         if (changesNothing && mayBeFirst) return [{ at, state }];
         for (const next of states) certain.push({ at, state: next });
@@ -140,7 +144,11 @@ class Search<State> {
     return first;
   }
 
-  /** The set is told by what could still happen of all that was called before its latest. */
+  /**
+   * Marks a search position as visited; returns false if it already was. The set of applied
+   * operations is identified by its latest call time and the earlier operations that are still
+   * pending.
+   */
   #isNew(state: State, first: number, latestCallMs: number): boolean {
     const open: number[] = [];
     for (let at = first; at < this.#operations.length; at += 1) {

@@ -1,4 +1,4 @@
-/** Clients of real servers that play one history after the other and write down what they are told. */
+/** Records histories by running concurrent clients against real servers over TCP. */
 import { SeededRandom } from '../sim/seeded-random.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import type { Reply } from './history.ts';
@@ -9,19 +9,19 @@ const patienceMs = 15_000;
 const reconnectMs = 10;
 
 export interface Game {
-  /** Decides the requests, not what comes of them. */
+  /** Determines the requests, but not their timing or replies. */
   readonly seed: number;
-  /** The node of each client, and its port now. */
+  /** The node index of each client. `portOf` returns a node's current port. */
   readonly clients: readonly number[];
   readonly portOf: (node: number) => number;
-  /** Of each client. */
+  /** Number of requests per client. */
   readonly requests: number;
   readonly thinkMsMax: number;
-  /** More requests are sent until then. */
+  /** Clients keep sending requests until this promise resolves. */
   readonly until?: Promise<unknown>;
 }
 
-/** All clients on the same few keys. */
+/** Runs all clients concurrently on the same few keys and returns the recorded history. */
 export async function playHistory(game: Game): Promise<Recorder> {
   const random = new SeededRandom(game.seed);
   const mix = new RequestMix(random, random.pick(mixNames), `h${process.pid % 1000}:${game.seed}`);

@@ -1,4 +1,4 @@
-/** Strings: SET in all its forms, numbers, parts of values, several values at once. */
+/** Models of the string commands: SET variants, counters, substrings and multi-key commands. */
 import {
   type CommandTable,
   deadlineIn,
@@ -46,7 +46,7 @@ function increment(turn: Turn, key: string, entry: TextEntry | undefined, by: bi
   return Number(sum);
 }
 
-/** Exact for halves of small numbers, which is all that a mix asks for. */
+/** Exact only for small multiples of 0.5, which is all that the request generator uses. */
 function incrementFloat(
   turn: Turn,
   key: string,

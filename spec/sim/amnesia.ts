@@ -1,19 +1,19 @@
 /**
- * An owner that forgets: its power fails, or its disk loses rows, after fields of hashes have
- * reached the other owners. It comes back cut off from them, and its client adds to the hashes and
- * deletes them.
+ * Workload in which an owner loses data, through a power failure or lost rows, after hash fields
+ * have reached the other owners. It restarts partitioned from them, and its client adds fields to
+ * the hashes and then deletes the keys.
  *
- *   C6  a delete takes the fields that it has shown to its client, and all others stay
+ *   C6  a delete removes the fields that its client was shown, and all other fields survive
  */
 import { type Errands, type Findings, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { Outcome } from './simulate.ts';
 
-/** In which a write reaches all owners. */
+/** Time allowed for a write to reach all owners. */
 const spreadMs = 30;
-/** In which a key that was deleted shows again the fields that the delete had not seen. */
+/** Time allowed for a deleted key to reappear with the fields that the delete had not seen. */
 const tidyMs = 15_000;
-/** Longer than the client of the forgetful owner takes. */
+/** Duration of the network partition, which must outlast the client on the damaged owner. */
 const cutMs = 20_000;
 
 const keys = ['cart', 'basket', 'bag', 'box'];
@@ -70,5 +70,5 @@ async function judge(
   await errands.ring.time.advance(tidyMs);
   const shown = await errands.settled(ask);
   const wanted = JSON.stringify([...expected.values()].map((fields) => [...fields].sort()));
-  return shown === wanted ? [] : [`C6: the hashes hold ${shown}, and not ${wanted}`];
+  return shown === wanted ? [] : [`C6: the hashes contain ${shown}, expected ${wanted}`];
 }

@@ -21,7 +21,9 @@ describe('cluster directives in a ring', () => {
     await ring.time.advance(300);
   }
 
-  /** The second member in CLUSTER SLOTS of the first, without its id. */
+  /**
+   * Returns the second member's entry in the first member's CLUSTER SLOTS reply, without its id.
+   */
   async function slotsEntry(): Promise<unknown> {
     const id = await ring.run(1, 'CLUSTER', 'MYID');
     const rows = (await ring.run(0, 'CLUSTER', 'SLOTS')) as [number, number, SlotNode][];

@@ -1,11 +1,11 @@
-/** Commands on several keys in a ring in which no node owns all of them. */
+/** Multi-key commands on keys that have no common owner. */
 import { expect } from 'chai';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
 const names = ['cart', 'board', 'tags', 'news', 'session', 'stock'];
 
-describe('keys that no node owns all of', () => {
+describe('cross-shard commands', () => {
   let ring: SimRing;
   const run = (...words: readonly (string | number)[]): Promise<unknown> => ring.run(1, ...words);
   const all = (kind: string): readonly string[] => names.map((name) => `${name}:${kind}`);
@@ -22,7 +22,7 @@ describe('keys that no node owns all of', () => {
     expect(await run('EVAL', 'return 1', names.length, ...all('board'))).to.match(/^-CROSSSLOT/);
   });
 
-  it('are read together: sets', async () => {
+  it('computes set intersections, unions and differences across shards', async () => {
     const own = names.map((_, at) => `own${at}`);
     expect(await run('SINTER', ...all('set'))).to.deep.equal(['all']);
     expect(await sorted('SUNION', ...all('set'))).to.deep.equal(['all', ...own]);
@@ -31,7 +31,7 @@ describe('keys that no node owns all of', () => {
     expect(await run('SUNION', ...all('set'), 'cart:board')).to.match(/^-WRONGTYPE/);
   });
 
-  it('are read together: sorted sets, and sets beside them', async () => {
+  it('combines sorted sets and plain sets across shards', async () => {
     const keys = [...all('board'), 'cart:set'];
     const count = keys.length;
     expect(await run('ZINTER', count, ...keys)).to.deep.equal(['all']);
@@ -41,7 +41,7 @@ describe('keys that no node owns all of', () => {
     expect(await run('ZUNION', 9, ...keys)).to.equal('-ERR syntax error');
   });
 
-  it('give the answers of one node if a source is large, and that is not sent whole', async () => {
+  it('matches single-node replies without transferring a large source key in full', async () => {
     const single = await new SimRing(62, { nodes: 1 }).found();
     const many = Array.from({ length: 3000 }, (_, at) => `own${at + 1}`);
     const fills = [
@@ -70,7 +70,7 @@ describe('keys that no node owns all of', () => {
     }
   });
 
-  it('are read for a connection that tracks contexts, through each node', async () => {
+  it('serves set operations through every node on a connection that tracks contexts', async () => {
     for (const node of ring.present) {
       const connection = ring.connect(node);
       void connection.send('DYN.CONTEXT', 'TRACK', 'ON');
@@ -82,7 +82,7 @@ describe('keys that no node owns all of', () => {
     }
   });
 
-  it('are dumped and restored for such a connection, which is told where to rename', async () => {
+  it('serves DUMP and RESTORE on a context-tracking connection, and runs or refuses RENAME', async () => {
     const dump = Buffer.from(`${await run('DUMP', 'cart:set')}`, 'latin1');
     for (const node of ring.present) {
       const connection = ring.connect(node);
@@ -94,7 +94,7 @@ describe('keys that no node owns all of', () => {
     }
   });
 
-  it('are combined into another key', async () => {
+  it('stores a cross-shard union or intersection unless the destination is also a source', async () => {
     for (let at = 0; at < 7; at += 1) {
       const [set, board] = [`set${at}`, `board${at}`];
       await run('SET', set, 'old');
@@ -109,13 +109,13 @@ describe('keys that no node owns all of', () => {
       expect(await run('ZCOUNT', board, 3.5, 3.5)).to.equal(1);
       expect(await run('ZCOUNT', board, 7.5, 7.5)).to.equal(1);
     }
-    // What another client adds to it meanwhile would be lost.
+    // A concurrent addition to the destination would be lost, so the command is refused.
     const refused = await run('SUNIONSTORE', 'cart:set', ...all('set'));
     expect(refused).to.match(/^-CROSSSLOT .*give them one {hash tag}/);
     expect(await run('SCARD', 'cart:set')).to.equal(2);
   });
 
-  it('are combined bit by bit, but not into one of themselves', async () => {
+  it('runs BITOP across shards unless the destination is also a source', async () => {
     for (const [at, key] of all('bits').entries()) await run('SETBIT', key, at, 1);
     expect(await run('BITOP', 'OR', 'any', ...all('bits'))).to.equal(1);
     expect(await run('BITCOUNT', 'any')).to.equal(names.length);
@@ -123,7 +123,7 @@ describe('keys that no node owns all of', () => {
     expect(await run('BITCOUNT', 'cart:bits')).to.equal(1);
   });
 
-  it('are read together: streams, for groups too', async () => {
+  it('runs XREAD and XREADGROUP across shards', async () => {
     for (const key of all('log')) {
       await run('XADD', key, '1-1', 'from', key);
       await run('XGROUP', 'CREATE', key, 'team', 0);
@@ -137,11 +137,14 @@ describe('keys that no node owns all of', () => {
     expect(await run(...read, ...fresh)).to.equal('*nil');
     for (const key of all('log')) await run('XADD', key, '2-1', 'from', key);
     await run('DEL', `${names[1]}:log`);
-    expect(await run(...read, ...fresh), 'one that is gone hides no others').to.have.length(5);
+    expect(
+      await run(...read, ...fresh),
+      'a deleted stream does not hide the others',
+    ).to.have.length(5);
     expect(await run(...read, ...fresh)).to.match(/^-NOGROUP/);
   });
 
-  it('are popped from, the first one that has something', async () => {
+  it('pops from the first non-empty key across shards', async () => {
     await run('RPUSH', 'news:list', 'a', 'b', 'c');
     const count = names.length;
     expect(await run('LMPOP', count, ...all('list'), 'LEFT')).to.deep.equal(['news:list', ['a']]);
@@ -155,7 +158,7 @@ describe('keys that no node owns all of', () => {
     expect(next).to.have.nested.property('[1][0][0]', 'b');
   });
 
-  it('are each served at any node, to a connection that tracks contexts too', async () => {
+  it('serves hash commands at any node while tracking contexts, but scripts only at owners', async () => {
     const session = ring.session(1);
     const ask = (...words: readonly (string | number)[]): Promise<unknown> =>
       ring.time.run(ring.begin(1, session, ...words));
@@ -172,7 +175,7 @@ describe('keys that no node owns all of', () => {
     ]);
   });
 
-  it('give items to each other', async () => {
+  it('moves list items between keys that have no common owner', async () => {
     let to = 'done';
     while ((await run('EVAL', 'return 1', 2, 'wait', to)) === 1) to = `${to}:`;
     await run('RPUSH', 'wait', 'a', 'b');
@@ -183,7 +186,7 @@ describe('keys that no node owns all of', () => {
     await ring.time.advance(500);
     await run('RPUSH', 'wait', 'c');
     expect(await ring.time.run(waiting)).to.equal('c');
-    // What was taken would go back after twice the time of a request.
+    // An unacknowledged pop would be requeued after twice the request timeout.
     await ring.time.advance(12_000);
     expect(await run('LRANGE', to, 0, -1)).to.deep.equal(['c', 'b', 'a']);
     expect(await run('EXISTS', 'wait')).to.equal(0);
@@ -194,14 +197,14 @@ describe('keys that no node owns all of', () => {
   });
 });
 
-describe('a transaction with commands that name no key, at a node that owns none', () => {
+describe('a transaction with keyless commands, sent to a node that owns none of its keys', () => {
   let ring: SimRing;
   before(async () => {
     ring = await new SimRing(62, { nodes: 5 }).found();
   });
 
   for (const other of ['PUBLISH news 1', 'PING', 'SELECT 0', 'CLIENT GETNAME']) {
-    it(`is one unit: of clients that watch a key one wins, with ${other}`, async () => {
+    it(`commits for exactly one of several watching clients when it includes ${other}`, async () => {
       const clients = [...ring.present, ...ring.present].map((node) => ring.connect(node));
       await ring.run(0, 'DEL', 'winners');
       await ring.time.run(Promise.all(clients.map((client) => client.send('WATCH', 'winners'))));
@@ -214,7 +217,7 @@ describe('a transaction with commands that name no key, at a node that owns none
     });
   }
 
-  it('runs a script as the user of an AUTH before it', async () => {
+  it('runs a script as the user selected by an earlier AUTH in the transaction', async () => {
     const script = "return redis.call('SET', KEYS[1], 1)";
     for (const node of ring.present) {
       await ring.run(node, 'ACL', 'SETUSER', 'reader', 'on', '>word', '~*', '+@all', '-set');
@@ -227,7 +230,7 @@ describe('a transaction with commands that name no key, at a node that owns none
     }
   });
 
-  it('remembers what it reads behind CLIENT TRACKING', async () => {
+  it('tracks keys that are read after CLIENT TRACKING in the transaction', async () => {
     for (const node of ring.present) {
       const client = ring.connect(node);
       for (const line of ['HELLO 3', 'MULTI', 'CLIENT TRACKING ON', 'GET cached']) {
@@ -241,7 +244,7 @@ describe('a transaction with commands that name no key, at a node that owns none
     }
   });
 
-  it('answers each command in its place, and leaves the connection as they have', async () => {
+  it('returns replies in command order and keeps changes to the connection state', async () => {
     for (const node of ring.present) {
       const client = ring.connect(node);
       const lines =
@@ -268,19 +271,19 @@ describe('a key whose owners are all down', () => {
     for (const node of ring.present.filter(isOwner)) await ring.time.run(ring.stop(node));
   });
 
-  it('is refused as a source', async () => {
+  it('returns UNAVAILABLE when the key is the source of a set operation', async () => {
     for (const line of ['SUNION gone', 'SUNIONSTORE to gone', 'ZUNION 1 gone', 'SDIFF gone']) {
       expect(await ring.run(other, ...line.split(' ')), line).to.match(/^-UNAVAILABLE/);
     }
   });
 
-  it('takes a string, but no dump of a collection over that', async () => {
+  it('accepts SET but refuses to RESTORE a collection over the string', async () => {
     expect(await ring.run(other, 'SET', '{gone}a', 1)).to.equal('+OK');
     const answer = await ring.run(other, 'RESTORE', '{gone}a', 0, dump, 'REPLACE');
     expect(answer).to.match(/^-UNAVAILABLE/);
   });
 
-  it('refuses all of a transaction that changes it as a collection', async () => {
+  it('refuses the whole transaction if it includes a collection write', async () => {
     await ring.run(other, 'SET', '{gone}order', 'open');
     const connection = ring.connect(other);
     const lines = ['MULTI', 'SET {gone}order paid', 'RPUSH {gone}queue order', 'EXEC'];

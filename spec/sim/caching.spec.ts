@@ -1,39 +1,39 @@
-/** Clients that keep what they have read, while news between nodes is lost. */
+/** Client-side caching when invalidation messages between nodes are lost. */
 import { expect } from 'chai';
 import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
-/** The client is at node 0. Each way changes the key at `owner` so that no news of it arrives. */
+/** Ways to change a key at `owner` so that the invalidation never reaches the client on node 0. */
 const losses: {
   readonly [way: string]: (ring: SimRing, owner: number, change: () => Promise<void>) => unknown;
 } = {
-  'its node has stood still until the links broke': async (ring, _, change) => {
+  "the client's node was paused until its links dropped": async (ring, _, change) => {
     ring.pause(0);
     await ring.time.advance(8000);
     await change();
     ring.resume(0);
   },
-  'its node was cut off': async (ring, _, change) => {
+  "the client's node was partitioned": async (ring, _, change) => {
     const mend = ring.split();
     await ring.time.advance(8000);
     await change();
     mend();
   },
-  'the message has failed': async (ring, _, change) => {
+  'the invalidation message was lost': async (ring, _, change) => {
     ring.withheld.add(pubsubKinds.publish);
     await change();
     await ring.time.advance(1000);
     ring.withheld.clear();
   },
-  'the node that made it has died': async (ring, owner, change) => {
+  'the coordinator crashed': async (ring, owner, change) => {
     ring.withheld.add(pubsubKinds.publish);
     await change();
     ring.crash(owner, 'process');
   },
 };
 
-describe('a client that keeps what it has read', () => {
+describe('client-side caching in a ring', () => {
   async function ringWithCache() {
     const ring = await new SimRing(11, { nodes: 3 }).found();
     const session = ring.session(0);
@@ -48,11 +48,11 @@ describe('a client that keeps what it has read', () => {
       const [first] = (await ring.run(0, 'DYN.RING', 'OWNERS', `key ${at}`)) as readonly string[];
       if (first === `n${owner + 1}`) return `key ${at}`;
     }
-    return expect.fail('the node is the first owner of no key');
+    return expect.fail('the node is not the preferred coordinator of any candidate key');
   }
 
   for (const [way, lose] of Object.entries(losses)) {
-    it(`is told to drop everything behind a change if ${way}`, async () => {
+    it(`invalidates the whole cache after a write if ${way}`, async () => {
       const { ring, ask, told } = await ringWithCache();
       const key = await keyOf(ring, 1);
       await ask('GET', key);
@@ -66,7 +66,7 @@ describe('a client that keeps what it has read', () => {
     });
   }
 
-  it('is told of every key that expires while its first owner stands still', async () => {
+  it('sends an invalidation when a key expires while its coordinator is paused', async () => {
     const { ring, ask, told } = await ringWithCache();
     const key = await keyOf(ring, 2);
     await ring.run(1, 'SET', key, 'old', 'PX', 1000);
@@ -80,7 +80,7 @@ describe('a client that keeps what it has read', () => {
     expect(told().slice(toldBefore)).to.not.deep.equal([]);
   });
 
-  it('is told to drop everything behind an uncertain write, and once more later', async () => {
+  it('invalidates the whole cache after an uncertain write, and again later', async () => {
     const { ring, told } = await ringWithCache();
     const key = await keyOf(ring, 1);
     ring.withheld.add(peerKinds.replicate).add(peerKinds.replicateAll).add(peerKinds.hint);
@@ -92,7 +92,7 @@ describe('a client that keeps what it has read', () => {
     expect(told()).to.deep.equal(Array(2).fill(['invalidate', null]));
   });
 
-  it('keeps it while nothing fails', async () => {
+  it('sends no invalidation for an unchanged key in a healthy ring', async () => {
     const { ring, ask, told } = await ringWithCache();
     await ask('GET', 'key');
     await ring.run(1, 'SET', 'other', 1, 'PX', 100);

@@ -1,6 +1,6 @@
 /**
- * Many seeds, spread over a process per core. Workers are processes of their own because a planted
- * fault needs other source files: a copy of lib/ and spec/ in a temporary directory.
+ * Runs many simulator seeds, with one worker per core. Workers are separate processes because a
+ * mutant needs modified source files: a copy of lib/ and spec/ in a temporary directory.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -14,11 +14,11 @@ export interface CampaignOptions {
   readonly first: number;
   readonly runs: number;
   readonly mutant?: string | undefined;
-  /** Leaves out all other seeds. */
+  /** Runs only the seeds of this kind. */
   readonly only?: PlanKind | undefined;
-  /** No new seeds are begun after so many failures. */
+  /** No further seeds are started after this many failures. */
   readonly failuresMax: number;
-  /** Processes; default: one for each core. */
+  /** Number of worker processes. Defaults to one per core. */
   readonly workers?: number;
 }
 
@@ -31,13 +31,13 @@ export interface Summary {
   readonly counts: ReadonlyMap<string, number>;
 }
 
-/** What a worker is sent. */
+/** The message that asks a worker to run one seed. */
 export interface Order {
   readonly seed: number;
   readonly kind: PlanKind | undefined;
 }
 
-/** As it comes from a worker: a Map is sent as its entries. */
+/** The outcome that a worker sends back, with the `counts` map serialized as its entries. */
 export interface Report extends Omit<Outcome, 'counts'> {
   readonly counts: readonly (readonly [string, number])[];
 }
@@ -83,7 +83,7 @@ export class Campaign {
   #work(directory: string, onOutcome: (outcome: Outcome) => void): Promise<void> {
     const worker = fork(join(directory, 'spec/sim/worker.ts'), {
       cwd: directory,
-      // Each has a core for itself, or less, and makes garbage by the gigabyte.
+      // Each worker has at most one core and allocates gigabytes of short-lived objects.
       execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...runsTypeScript],
     });
     this.#workers.push(worker);
@@ -107,13 +107,15 @@ export class Campaign {
       worker.on('error', reject);
       worker.on('exit', (code) => {
         if (running === undefined) resolve();
-        else reject(new Error(`seed ${running}: the process ended with ${code}`));
+        else reject(new Error(`seed ${running}: the worker exited with code ${code}`));
       });
       next();
     });
   }
 
-  /** The next seed, if there is one. */
+  /**
+   * Sends the next seed to the worker and returns it, or returns undefined if the campaign is done.
+   */
   #give(worker: ChildProcess): number | undefined {
     const { runs, failuresMax, only } = this.#options;
     if (this.#given >= runs || this.#failed >= failuresMax) return undefined;

@@ -1,21 +1,21 @@
 /**
- * Carts on both sides of a split: clients add to hashes, take out and empty them through all nodes,
- * while links are cut, nodes crash, pause, join and leave, and one of them loses rows. Some come
- * back when the ring has forgotten what they removed. Each value is written once, so the end tells
- * what has become of it:
+ * Shopping cart workload. Clients set and delete hash fields and delete whole hashes through all
+ * nodes, while links are cut, nodes crash, pause, join and leave, and one node loses rows. In some
+ * runs the clients return after the tombstones have been purged. Every value is unique, so the
+ * final state shows what happened to each write:
  *
- *   C1  an acknowledged addition is gone only by a removal that saw it or began after it; what a
- *       removal has shown to its client does not return, nor, where quorums overlap, what was
- *       acknowledged before it
- *   C2  all nodes answer the same, and HLEN is what can be read
- *   C6  a new time to live removes nothing
+ *   C1  an acknowledged addition disappears only through a removal that saw it or started after
+ *       it; a value that a removal returned never reappears, and if quorums overlap, neither
+ *       does a value that was acknowledged before the removal
+ *   C2  all nodes give the same replies, and HLEN equals the number of readable fields
+ *   C6  setting a TTL removes no fields
  */
 import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
 
-/** Longer than any run. */
+/** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';
 
 const keys = ['cart', 'basket'];
@@ -32,11 +32,11 @@ interface Addition {
 
 interface Removal {
   readonly key: string;
-  /** undefined: all of them. */
+  /** Undefined if the whole key was deleted. */
   readonly field: string | undefined;
   readonly fromMs: number;
   untilMs: number;
-  /** The values that the client was shown as removed. */
+  /** The removed values, as returned to the client. */
   shown: readonly string[];
 }
 
@@ -67,7 +67,7 @@ class Shopping {
     return this.#errands.visit(this.#random, (node, count) => this.#shop(node, count));
   }
 
-  /** What has become of everything once the ring has healed. */
+  /** Heals the ring, checks the final state and returns the violations. */
   async judge(): Promise<string[]> {
     const ask = (node: number): Promise<string> => this.#answer(node);
     await this.#errands.settled(ask);
@@ -92,7 +92,9 @@ class Shopping {
     const there = new Map(Object.entries(shown?.fields ?? {}));
     const failures: string[] = [];
     if (shown?.length !== there.size || shown.exists !== Math.min(1, there.size)) {
-      failures.push(`C2: ${key} is not what it says: ${JSON.stringify(shown)}`);
+      failures.push(
+        `C2: HLEN or EXISTS of ${key} disagrees with HGETALL: ${JSON.stringify(shown)}`,
+      );
     }
     const removals = this.#removals.filter((removal) => removal.key === key);
     for (const [field, value] of there) {
@@ -102,7 +104,8 @@ class Shopping {
         const isAfter = this.#errands.doQuorumsOverlap && covers && removal.fromMs > addedMs;
         return isAfter || removal.shown.includes(value);
       });
-      if (by !== undefined) failures.push(`C1: ${key}.${field}=${value} is back; ${storyOf(by)}`);
+      if (by !== undefined)
+        failures.push(`C1: ${key}.${field}=${value} reappeared after removal ${storyOf(by)}`);
     }
     for (const added of this.#additions) {
       const now = there.get(added.field);
@@ -158,7 +161,7 @@ class Shopping {
     }
     const replies = await this.#errands.ask(node, [['MULTI'], look, remove, ['EXEC']]);
     const answer = replies.at(-1);
-    // Where no node can run both together, each has an answer or an error of its own.
+    // If no node can run the transaction atomically, each command succeeds or fails separately.
     if (!Array.isArray(answer) || !Array.isArray(answer[0]) || typeof answer[1] !== 'number')
       return;
     removal.untilMs = this.#ring.time.nowMs;

@@ -1,9 +1,8 @@
 /**
- * A transport that loses, repeats and delays the calls of another, by a stream of its own: what TCP
- * never does to the bytes of one connection, but two connections, a paused process or a queue may do
- * to requests. A repeated call is sent again later, its answer thrown away; but not one that asks for
- * a write to be coordinated, or a ping, which tells the time: those are sent at most once, which TCP
- * keeps.
+ * A transport wrapper that drops, duplicates and delays peer requests, using its own random stream.
+ * TCP never does this within one connection, but reconnects, process pauses and queues can do it to
+ * requests. A duplicate is sent later and its reply is discarded. Forwarded writes and pings (which
+ * carry clock readings) are never duplicated: nodes send them at most once, and TCP preserves that.
  */
 import { Deferred } from '../../lib/base/later.ts';
 import type { Timers } from '../../lib/base/runtime/ports.ts';
@@ -18,7 +17,7 @@ import {
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
-/** Probabilities, and how long what is late may be late. */
+/** The probability of each message fault, and the maximum delay. */
 export interface Chaos {
   readonly lose: number;
   readonly loseAnswer: number;
@@ -28,15 +27,15 @@ export interface Chaos {
 }
 
 export interface ChaosOptions {
-  /** In force now. */
+  /** Returns the current fault probabilities. */
   chaos(): Chaos;
-  /** Kinds of calls that are all lost for now. */
+  /** Message kinds that are currently always dropped. */
   readonly withheld: ReadonlySet<number>;
-  /** A rare state was reached. */
+  /** Records that the run reached a rare state, for coverage. */
   mark(name: string): void;
 }
 
-/** A link that has lost something is found out by its silence. */
+/** Maximum time until a dropped request fails, as a real link would time out. */
 const noticedMs = 5000;
 const withheldMs = 200;
 
@@ -54,9 +53,9 @@ export class ChaosTransport implements Transport {
   readonly #timers: Timers;
   readonly #random: SeededRandom;
   readonly #options: ChaosOptions;
-  /** Bodies of forwarded writes: who sends one again repeats it. */
+  /** Bodies of forwarded writes, used to detect retries. */
   readonly #forwarded = new WeakSet<Buffer>();
-  /** Answers that are late, or will never come. */
+  /** Pending replies that have been delayed or dropped. */
   readonly #expected = new Set<Deferred<Buffer>>();
 
   constructor(inner: Transport, timers: Timers, random: SeededRandom, options: ChaosOptions) {
@@ -74,7 +73,7 @@ export class ChaosTransport implements Transport {
     return this.#inner.start(nodeId);
   }
 
-  /** Ends every call, as links do. */
+  /** Fails all pending requests, as the real transport does when it stops. */
   stop(): Promise<void> {
     for (const answer of this.#expected) answer.fail(new PeerError('lost'));
     return this.#inner.stop();
@@ -85,7 +84,7 @@ export class ChaosTransport implements Transport {
       try {
         return handler(request);
       } catch (error) {
-        if (/STALE/.test(String(error))) this.#options.mark('request by an old layout refused');
+        if (/STALE/.test(String(error))) this.#options.mark('request with a stale layout refused');
         throw error;
       }
     });
@@ -173,7 +172,7 @@ export class ChaosTransport implements Transport {
     else if (random.chance(chaos.loseAnswer)) {
       const lost = this.#inner.call(peer, kind, body, timeoutMs);
       const breaks = (): void => answer.fail(new PeerError('lost'));
-      // As by a connection that breaks: there is time left to ask again.
+      // Fail early, like a broken connection, so that the sender has time to retry.
       if (forwards.has(kind) && random.chance(0.5)) lost.listen(breaks, breaks);
       this.#expire(answer, timeoutMs);
     } else if (random.chance(chaos.delay)) {
@@ -186,10 +185,10 @@ export class ChaosTransport implements Transport {
   }
 
   #note(kind: number, body: Buffer): void {
-    if (kind === peerKinds.delegate) this.#options.mark('batch delegated');
+    if (kind === peerKinds.delegate) this.#options.mark('transaction forwarded');
     if (kind === peerKinds.elements) this.#options.mark('elements asked for');
     if (kind !== peerKinds.forward) return;
-    if (this.#forwarded.has(body)) this.#options.mark('forward repeated');
+    if (this.#forwarded.has(body)) this.#options.mark('forwarded write retried');
     this.#forwarded.add(body);
   }
 

@@ -1,7 +1,7 @@
 /**
- * The clients of a run: each sends its operations, one group after the other, over a connection to
- * each node, and remembers the contexts that it was given. What comes of an operation is judged the
- * moment it is answered (judge.ts); here is only which client asks what, when, and how it ended.
+ * The simulated clients. Each client sends its groups of operations in order, keeps one connection
+ * per node and remembers the causal contexts that it receives. This file issues operations and
+ * records their outcomes; judge.ts checks each reply as it arrives.
  */
 
 import type { Timer } from '../../lib/base/runtime/ports.ts';
@@ -26,12 +26,12 @@ import type { History, Referee, Running } from './running.ts';
 import type { SimConnection, Word } from './sim-connection.ts';
 import type { Operation, OperationKind } from './workload.ts';
 
-/** Beside `request-timeout-ms`, until an answer counts as missing. */
+/** Grace period beyond `request-timeout-ms` before a reply counts as missing. */
 const marginMs = 250;
-/** Pages of a SCAN, at most. */
+/** Maximum number of pages that a SCAN is expected to need. */
 const pagesMax = 40;
 
-/** How long others may hold a slot that a request needs, in times of one request. */
+/** How long a request may wait for slot locks, in multiples of the request timeout. */
 const gatePatience = 4;
 
 const once = new Set<OperationKind>(['dyn-put', 'setnx', 'append', 'incr', 'msetnx']);
@@ -43,7 +43,7 @@ export class Clients implements Issued, History {
   readonly #changes = new Map<string, Running[]>();
   readonly #connections = new Map<string, SimConnection>();
   readonly #contexts = new Map<string, string[]>();
-  /** Nodes of which a copy runs too: it may take what is meant for them. */
+  /** Nodes that have a running clone, which may receive messages meant for the original. */
   readonly cloned = new Set<number>();
   readonly #increments = new Map<string, number>();
   readonly #onEnd = new Map<number, () => void>();
@@ -52,7 +52,7 @@ export class Clients implements Issued, History {
   anyFlush = false;
   /** Nodes that have lost data. */
   readonly robbedNodes = new Set<number>();
-  /** How operations ended. */
+  /** Number of operations by outcome. */
   readonly ends = { acknowledged: 0, refused: 0, uncertain: 0, skipped: 0 };
 
   constructor(plan: Plan) {
@@ -78,7 +78,7 @@ export class Clients implements Issued, History {
     return Array.from({ length: this.#plan.coldKeys }, (_, index) => `cold${index}`);
   }
 
-  /** Every client begins with the first of its operations. */
+  /** Writes the cold keys, then schedules each client's first operation. */
   async start(referee: Referee): Promise<void> {
     this.#parties = { referee, judge: new Judge(referee, this, this.#plan) };
     const { ring } = referee;
@@ -124,7 +124,7 @@ export class Clients implements Issued, History {
 
   writesOnce(operation: number): boolean {
     const kind = this.#running.get(operation)?.operation.kind;
-    // Two processes under one id may both do what one of them was asked for.
+    // A node and its clone share an id, so both may execute the same request.
     return kind !== undefined && once.has(kind) && this.cloned.size === 0;
   }
 
@@ -136,58 +136,60 @@ export class Clients implements Issued, History {
     return this.#changes.get(key) ?? [];
   }
 
-  /** Whether a flush may have hidden it; where one came first, it is not even stored. */
+  /** True if a flush may have hidden the writes. A write that is already hidden is never stored. */
   isFlushed(writes: readonly { readonly order: number }[]): boolean {
     const { flushedUpTo } = this.#referee.ledger;
     if (writes.length === 0) return this.anyFlush;
     return writes.some(({ order }) => order <= flushedUpTo);
   }
 
-  /** Operations in this state that wrote a value to this key. */
+  /** Returns the operations in the given state that write a value to `key`. */
   writers(key: string, state: State): Operation[] {
     return this.changesOf(key)
       .filter((running) => running.state === state && writtenBy(running.operation).includes(key))
       .map(({ operation }) => operation);
   }
 
-  /** Contexts of acknowledged deletes of this key. */
+  /** Returns the contexts of the acknowledged DYN.DEL operations on `key`. */
   removed(key: string): readonly VersionVector[] {
     return this.changesOf(key)
       .filter(({ state, operation }) => state === 'acknowledged' && operation.kind === 'dyn-del')
       .map(({ removal }) => removal);
   }
 
-  /** I14: of the connections that are left, none may hold on to an answered request. */
+  /** Checks that no live connection still tracks a completed request (invariant I14). */
   checkIdle(): void {
     const { complain } = this.#referee;
     for (const [name, connection] of this.#connections) {
       const life = Number(name.split(' ')[2]);
       if (this.#referee.ring.at(Number(name.split(' ')[1])).lives !== life) continue;
       if (connection.open > 0 || connection.session.inFlight?.isEmpty === false) {
-        complain('I14', `the connection ${name} is idle, and holds on to a key`);
+        complain('I14', `idle connection ${name} still has a key in flight`);
         return;
       }
     }
   }
 
-  /** The ring's shape changed: nodes that could be reached until now may answer still. */
+  /** Called when connectivity changes. Nodes that were reachable earlier may still reply. */
   reshaped(): void {
     for (const running of this.#open()) this.#reach(running);
   }
 
-  /** A process is gone, and its connections with it. */
+  /** Marks the in-flight operations of a crashed node as uncertain. */
   died(node: number): void {
     for (const running of this.#open()) {
       if (running.node === node) this.#end(running, 'uncertain', 'connection lost');
     }
   }
 
-  /** It is paused, or about to end. */
+  /**
+   * Exempts a node's in-flight operations from their deadline, because it is paused or stopping.
+   */
   hindered(node: number): void {
     for (const running of this.#open()) if (running.node === node) running.hindered = true;
   }
 
-  /** A node has lost data. */
+  /** Records that a node has lost data. */
   robbed(node: number): void {
     this.robbedNodes.add(node);
     this.#referee.transitions.robbed();
@@ -229,7 +231,7 @@ export class Clients implements Issued, History {
     const life = machine.lives;
     const begun = group.map((operation) => this.#enter(operation, connection, ended));
     deadline = this.#expect(begun);
-    // A paused process reads the request when it runs again.
+    // A paused process reads the request when it resumes.
     machine.deliver(() => {
       if (machine.lives !== life) return;
       if (together === 'exec') this.#batch(connection, begun);
@@ -237,7 +239,7 @@ export class Clients implements Issued, History {
     });
   }
 
-  /** From here on it counts as begun. */
+  /** Records an operation as started. */
   #enter(operation: Operation, connection: SimConnection, onEnd: () => void): Running {
     const { ring, copies, ledger, layouts } = this.#referee;
     const { id, node, key, kind, client } = operation;
@@ -262,7 +264,7 @@ export class Clients implements Issued, History {
       reached: new Set(),
       hinted: copies.hintHolders(key),
       robbed: new Set(this.cloned),
-      // A node that is alone waits for its disk, however long that takes.
+      // A single node waits for its disk without a timeout.
       hindered: ring.at(node).paused || (layouts.leastN === 1 && ring.at(node).disk.isSlow),
     };
     this.#running.set(id, running);
@@ -282,7 +284,7 @@ export class Clients implements Issued, History {
     return running;
   }
 
-  /** One request, or the first of several. */
+  /** Sends the operation's request, or the first request of a multi-step operation. */
   #ask(connection: SimConnection, running: Running): void {
     const { kind, node } = running.operation;
     if (kind === 'exchange') this.#exchange(connection, running);
@@ -314,12 +316,14 @@ export class Clients implements Issued, History {
     }
     this.#send(connection, first, ['exec'], (reply) => {
       const replies = Array.isArray(reply) ? (reply as unknown[]) : batch.map(() => reply);
-      this.#referee.mark(Array.isArray(reply) ? 'batch run' : 'batch refused');
+      this.#referee.mark(Array.isArray(reply) ? 'transaction executed' : 'transaction refused');
       for (const [at, running] of batch.entries()) this.#answered(running, replies[at]);
     });
   }
 
-  /** Every other one looks and writes in one batch. */
+  /**
+   * Reads and replaces a value atomically: with WATCH for even ids, inside one MULTI for odd ids.
+   */
   #exchange(connection: SimConnection, running: Running): void {
     const { key, id } = running.operation;
     if (id % 2 === 0) this.#exchangeWatched(connection, running);
@@ -335,7 +339,7 @@ export class Clients implements Issued, History {
     }
   }
 
-  /** Writes only if nobody has since it looked. */
+  /** Performs a compare-and-set with WATCH, GET and MULTI/EXEC. */
   #exchangeWatched(connection: SimConnection, running: Running): void {
     const { key, id } = running.operation;
     let watched: unknown;
@@ -354,7 +358,7 @@ export class Clients implements Issued, History {
       this.#send(connection, running, ['set', key, `v${id}.`], ignore);
       this.#send(connection, running, ['exec'], (reply) => {
         const [written = reply] = Array.isArray(reply) ? (reply as unknown[]) : [];
-        if (written === '*nil') this.#referee.mark('exchange refused');
+        if (written === '*nil') this.#referee.mark('compare-and-set aborted');
         this.#exchanged(running, seen, written);
       });
     });
@@ -367,7 +371,9 @@ export class Clients implements Issued, History {
     this.#answered(running, written);
   }
 
-  /** Page by page, each at another node: the cursor is all that is remembered. */
+  /**
+   * Fetches each SCAN page from a different node, which works because the cursor is the only state.
+   */
   #scan(running: Running, node: number, cursor: string, found: readonly string[]): void {
     const { client, id } = running.operation;
     const { ring, complain } = this.#referee;
@@ -386,11 +392,11 @@ export class Clients implements Issued, History {
         const [next, keys] = reply as [string, string[]];
         const all = [...found, ...keys];
         if (next === '0') return this.#answered(running, all);
-        // A node that has just heard of new members may take some for older ones, which knew cursors
-        // in another unit.
+        // A node that has just learned of new members may assume that they run an older release,
+        // whose cursors use a different unit.
         const isSameUnit = isCursorOfSteps(next) === isCursorOfSteps(cursor);
         if (isSameUnit && BigInt(next) <= BigInt(cursor))
-          complain('scan', `#${id} goes from ${cursor} to ${next}`);
+          complain('scan', `#${id}: the cursor did not advance, from ${cursor} to ${next}`);
         else this.#scan(running, this.#nextNode(node), next, all);
       });
     });
@@ -402,14 +408,16 @@ export class Clients implements Issued, History {
     return serving.find((other) => other > node) ?? serving[0] ?? node;
   }
 
-  /** An answer within the time that all before it in its group, and itself, may take. */
+  /**
+   * Starts a timer that reports any operation still unanswered after the group's combined timeouts.
+   */
   #expect(group: readonly Running[]): Timer {
     const { time } = this.#referee.ring;
-    // The time at a gate that others hold is not part of a request's own time.
+    // Waiting for slot locks does not count toward a request's timeout.
     const holders = this.#open().filter(
       (running) => holdsSlots(running) && !group.includes(running),
     ).length;
-    // Each command of a batch has a time of its own.
+    // Each command of a transaction has its own timeout.
     let dueMs = holders > 0 ? Math.max(gatePatience, holders) * this.#plan.timeoutMs : 0;
     for (const running of group) {
       const { operation, tracks } = running;
@@ -420,7 +428,7 @@ export class Clients implements Issued, History {
     return time.timers().after(dueMs, () => {
       for (const { state, hindered, operation } of group) {
         if (state !== 'open' || hindered) continue;
-        this.#referee.complain('I22', `#${operation.id} is not answered after ${dueMs} ms`);
+        this.#referee.complain('I22', `#${operation.id} has no reply after ${dueMs} ms`);
       }
     });
   }
@@ -485,14 +493,14 @@ export class Clients implements Issued, History {
   }
 }
 
-/** Keeps others from its slots while it runs. */
+/** True if the operation holds slot locks while it runs. */
 function holdsSlots({ operation, tracks }: Running): boolean {
   const { kind, together } = operation;
   if (together === 'exec' || kind === 'msetnx' || kind === 'exchange') return true;
   return tracks && (kind === 'del' || kind === 'getdel');
 }
 
-/** Deletes by a context that only the node knows. */
+/** True if the operation deletes with a causal context that the client never sees. */
 function removesUnseen({ operation, tracks }: Running): boolean {
   const { kind } = operation;
   return kind === 'rename' || (tracks && (kind === 'del' || kind === 'getdel'));

@@ -88,7 +88,7 @@ async function restart(ring: SimRing): Promise<void> {
   await ring.time.advance(5000);
 }
 
-/** A few commands on one key, so that their order matters. */
+/** Returns a few random commands on one key, so that their order matters. */
 function randomRequests(random: SeededRandom, n: number): readonly Request[] {
   const pick = <T>(all: readonly T[]): T => all[random.below(all.length)] as T;
   const [name, { add, count, others }] = pick(Object.entries(types));

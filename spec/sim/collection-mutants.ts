@@ -1,10 +1,12 @@
-/** Faults of hashes, sets, sorted sets, lists and streams: each leaves out one of their rules. */
+/**
+ * Mutants for hashes, sets, sorted sets, lists and streams. Each one breaks one collection rule.
+ */
 import type { Mutant } from './mutants.ts';
 
 export const collectionMutants: readonly Mutant[] = [
   {
     name: 'C1',
-    why: 'removing an element says nothing of what it has seen: older copies bring it back',
+    why: 'removing an element records no version vector, so stale replicas resurrect it',
     only: 'carts',
     edits: [
       {
@@ -16,7 +18,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C2',
-    why: 'a delete covers the key alone: its elements come back with the next one',
+    why: 'a delete covers only the key, so its elements reappear when the key is recreated',
     only: 'carts',
     edits: [
       {
@@ -28,7 +30,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C3',
-    why: 'the first owner decides on the elements that it has, whatever others have taken',
+    why: 'the coordinator uses its local elements without reading a quorum',
     only: 'linear',
     edits: [
       {
@@ -40,7 +42,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C4',
-    why: 'a delete hides elements that it has not seen',
+    why: 'a delete hides concurrently added elements',
     only: 'carts',
     edits: [
       {
@@ -52,7 +54,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C5',
-    why: 'a key is written under the actor of its elements: a new time to live deletes them',
+    why: 'a key shares an actor with its elements, so setting a TTL deletes them',
     only: 'carts',
     edits: [
       {
@@ -64,7 +66,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C6',
-    why: 'the next life of an expired key does not cover the elements of the last',
+    why: 'recreating an expired key does not supersede its old elements',
     only: 'sessions',
     edits: [
       {
@@ -76,7 +78,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C7',
-    why: 'an expired key hides what is written after its end',
+    why: 'an expired key hides elements that are written after it expired',
     only: 'sessions',
     edits: [
       {
@@ -90,7 +92,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C8',
-    why: 'a deleted key counts as empty, whatever rows of elements its owners have',
+    why: 'a deleted key counts as empty even if its owners still have element rows',
     only: 'carts',
     edits: [
       {
@@ -102,7 +104,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C9',
-    why: 'an element that is missing counts as removed if a later one of its actor was seen',
+    why: 'a missing element counts as removed once a later write by its actor has been seen',
     only: 'carts',
     edits: [
       {
@@ -117,7 +119,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C10',
-    why: 'the actor of elements outlives a crash: a delete covers what its node has forgotten',
+    why: 'the element actor survives a crash, so a delete covers writes that the node has lost',
     only: 'amnesia',
     edits: [
       {
@@ -129,7 +131,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C11',
-    why: 'a node goes on as before after its disk has lost rows of elements',
+    why: 'a node keeps trusting its replica after its disk has lost element rows',
     only: 'amnesia',
     edits: [
       {
@@ -146,7 +148,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C12',
-    why: 'a string is deleted with the empty collection that an expiry has left beside it',
+    why: 'a string is deleted together with an empty sibling collection left by a TTL change',
     only: 'overwrites',
     edits: [
       {
@@ -158,7 +160,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C13',
-    why: 'a string hides elements that it has not seen',
+    why: 'a string hides concurrently added elements',
     only: 'overwrites',
     edits: [
       {
@@ -170,7 +172,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C14',
-    why: 'the last element that an owner knows takes along those that it has missed',
+    why: 'removing the last locally known element also deletes elements that the owner missed',
     only: 'overwrites',
     edits: [
       {
@@ -182,7 +184,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C15',
-    why: 'the crates of a fill have one hash, and hide each other in their leaf',
+    why: 'the chunks of a snapshot share a hash, so they cancel out in their Merkle leaf',
     only: 'overwrites',
     edits: [
       {
@@ -194,7 +196,7 @@ export const collectionMutants: readonly Mutant[] = [
   },
   {
     name: 'C16',
-    why: 'a node decides on elements under an old record of their key, or under none',
+    why: 'the coordinator writes elements while its metadata record is stale or missing',
     only: 'overwrites',
     edits: [
       {

@@ -1,4 +1,4 @@
-/** What is in the text of a context, for the checkers: they need no proof of where it was made. */
+/** Decodes the version vector of a causal context for the checkers, without verifying its MAC. */
 import { dotBytes, readDot } from '../../lib/model/causal/record-codec.ts';
 import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
 

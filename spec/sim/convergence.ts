@@ -1,11 +1,11 @@
 /**
- * What must be true of a ring that has healed.
+ * Checks the invariants that must hold once all faults have ended.
  *
- *   I1   every acknowledged write is remembered, and its value lives unless a write that has seen it
- *        took its place
+ *   I1   every acknowledged write is in the version vector, and its value is present unless a
+ *        causally later write replaced it
  *   I4   all owners hold equal records
- *   I5   nothing that an acknowledged delete has seen lives
- *   I17  every node answers the same
+ *   I5   no value covered by an acknowledged delete is present
+ *   I17  every node gives the same reply
  */
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { covered } from '../../lib/model/causal/version-vector.ts';
@@ -19,18 +19,20 @@ import type { Referee } from './running.ts';
 import type { Word } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
 
-/** Everybody compares with everybody once a minute, whatever happens. */
+/** Time allowed for convergence. All owners run anti-entropy at least once a minute. */
 const equalWithinMs = 100_000;
 const lookMs = 200;
 const readableWithinMs = 15_000;
-/** Deadlines have passed by then. */
+/** Extra time allowed for outstanding request timers to fire. */
 const idleAfterMs = 2000;
-/** Pings, pulses, sweeps, looks, ticks and frames under way. */
+/** Maximum pending events per idle node: periodic timers and frames in flight. */
 const eventsPerNodeMax = 32;
-/** What a process has set for much later is there after its death, and never runs. */
+/** Allowance per terminated process, whose long timers stay queued although they never run. */
 const eventsPerLifeMax = 4;
 
-/** Nobody reads anything: anti-entropy alone makes the copies equal. */
+/**
+ * Waits for anti-entropy to make the replicas equal. Sends no reads, so read repair cannot help.
+ */
 export async function awaitEqual({ ring, ledger, layouts, complain }: Referee): Promise<void> {
   const endMs = ring.time.nowMs + equalWithinMs;
   const differing = (): string | undefined => {
@@ -43,10 +45,10 @@ export async function awaitEqual({ ring, ledger, layouts, complain }: Referee): 
   }
   if (key === undefined) return;
   const texts = heldBy({ ring, ledger, layouts }, key).map(textOf).join(' / ');
-  complain('I4', `the owners of ${key} differ ${equalWithinMs} ms later: ${texts}`);
+  complain('I4', `the owners of ${key} still differ after ${equalWithinMs} ms: ${texts}`);
 }
 
-/** With all N owners, through each of them. */
+/** Reads every key with R = N through each of its owners. */
 export async function readEverything({ ring, ledger, layouts, complain }: Referee): Promise<void> {
   for (const key of ledger.keys.keys()) {
     for (const node of layouts.ownersOf(key)) {
@@ -58,7 +60,7 @@ export async function readEverything({ ring, ledger, layouts, complain }: Refere
   }
 }
 
-/** Again while the answer will not do: a link that lost bytes is found out by its silence. */
+/** Retries a command while `shouldRetry` holds, because a broken link takes a timeout to detect. */
 export async function askHealed(
   ring: SimRing,
   node: number,
@@ -92,7 +94,7 @@ export async function checkConverged(
 
 type Parties = Pick<Referee, 'ring' | 'ledger' | 'layouts'>;
 
-/** What each owner holds, flushed siblings taken out. */
+/** Returns each owner's record of the key, without flushed siblings. */
 function heldBy({ ring, ledger, layouts }: Parties, key: string): readonly Record[] {
   const name = ledger.dataNameOf(key) ?? '';
   return layouts.ownersOf(key).map((node) => {
@@ -134,20 +136,23 @@ function checkAcknowledged(
     if (writes.length === 0 && isOverlaid(ledger, clients, id, key)) continue;
     const kept = writes.filter(({ dot }) => covered(record.vv, dot));
     if (kept.length === 0) {
-      complain('I1', `#${id} on ${key} was acknowledged and is not remembered`);
+      complain('I1', `#${id} on ${key} was acknowledged but is missing from the version vector`);
     } else if (!kept.some((write) => isLive(write.dot) || history.explains(write, record.vv))) {
-      complain('I1', `#${id} on ${key} was acknowledged, is gone, and nobody superseded it`);
+      complain('I1', `#${id} on ${key} was acknowledged but disappeared without being superseded`);
     }
   }
   for (const context of clients.removed(key)) {
     const risen = record.siblings.find(({ dot }) => covered(context, dot));
     if (risen !== undefined && !copies.excused.has(context)) {
-      complain('I5', `${dotName(risen.dot)} of ${key} was deleted and lives (${plan.seed})`);
+      complain(
+        'I5',
+        `${dotName(risen.dot)} of ${key} was deleted but is still present (${plan.seed})`,
+      );
     }
   }
 }
 
-/** What was written before the run lives as long as nobody flushes, however it has moved. */
+/** Checks that a key written before the run survived all data movement, unless a flush ran. */
 function checkCold(
   { ledger, copies, complain }: Referee,
   clients: Clients,
@@ -156,7 +161,7 @@ function checkCold(
 ): void {
   const { writes } = ledger.historyOf(key);
   if (clients.anyFlush || siblings.length > 0) return;
-  if (!writes.some((write) => copies.excused.has(write))) complain('I1', `${key} is gone`);
+  if (!writes.some((write) => copies.excused.has(write))) complain('I1', `${key} was lost`);
 }
 
 function countSurvivors(
@@ -172,8 +177,8 @@ function countSurvivors(
 }
 
 /**
- * The whole of the data as every node tells it, and whether anything is left that would hold up
- * later clients (I14): a gate, a queue, a timer for each request that ever was.
+ * Checks that every node reports the same keyspace and accepts writes, and that finished requests
+ * have not leaked slot locks, queue entries or timers (invariant I14).
  */
 export async function checkUsable(
   { ring, ledger, complain }: Referee,
@@ -190,13 +195,14 @@ export async function checkUsable(
   const mayExpire = plan.operations.some(({ kind }) => kind === 'expire');
   for (const node of mayExpire ? [] : ring.present) {
     const shown = (await askHealed(ring, node, ['KEYS', '*'], isError)) as string[];
-    // Of a member that does not answer it is an estimate.
+    // DBSIZE is an estimate while any member is not responding.
     const isOff = (count: unknown): boolean => count !== visible.length;
     const size = await askHealed(ring, node, ['DBSIZE'], isOff);
     if (isError(shown) || [...shown].sort().join(' ') !== [...visible].sort().join(' ')) {
-      complain('scan', `n${node + 1} shows ${shown}, there are ${visible.join(' ')}`);
+      complain('scan', `KEYS on n${node + 1} returned ${shown}, expected ${visible.join(' ')}`);
     }
-    if (size !== visible.length) complain('scan', `n${node + 1} counts ${size} of ${visible}`);
+    if (size !== visible.length)
+      complain('scan', `DBSIZE on n${node + 1} returned ${size}, but the keys are ${visible}`);
   }
   for (const node of ring.present) {
     const key = keys[node];
@@ -206,7 +212,7 @@ export async function checkUsable(
     const sent = requests.map(([word = '', ...args]) => connection.send(word, ...args));
     const answers = await ring.time.run(Promise.all(sent));
     const answer = answers.at(-1);
-    // A node whose clock is wrong takes no writes.
+    // A node with a skewed clock refuses writes by design.
     const isMeant = answers.some((one) => String(one).includes('the clock of this node'));
     if (!Array.isArray(answer) && !isMeant)
       complain('I22', `n${node + 1} cannot change ${key}: ${answer}`);
@@ -217,7 +223,7 @@ export async function checkUsable(
   const endMs = ring.time.nowMs + plan.timeoutMs + idleAfterMs + plan.chaos.delayMaxMs;
   while (isBusy() && ring.time.nowMs < endMs) await ring.time.advance(lookMs);
   if (isBusy()) {
-    complain('I14', `${ring.time.eventsPending} timers run in an idle ring`);
+    complain('I14', `${ring.time.eventsPending} timers are pending in an idle ring`);
   }
 }
 

@@ -1,9 +1,9 @@
-/** Copies of large collections, while memory is scarce or their owners change. */
+/** COPY of large collections under cache pressure and while their owners change. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-describe('a large hash', () => {
-  it('is copied though others have pushed it out of memory meanwhile', async () => {
+describe('COPY of a large hash', () => {
+  it('succeeds when concurrent copies evict the source from the cache', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).found();
     const count = 1050;
     const fields = Array.from({ length: count }, (_, at) => [
@@ -17,7 +17,7 @@ describe('a large hash', () => {
     for (const key of keys) expect(await ring.run(0, 'HLEN', `${key}2`)).to.equal(count);
   });
 
-  it('that is a copy is whole for an owner that has missed it, and had asked before', async () => {
+  it('returns the full copy through an owner that cached the old key and missed the COPY', async () => {
     const directives = { 'hint-quota-bytes': '0' };
     const ring = await new SimRing(79, { nodes: 3, directives }).found();
     const keys = Array.from({ length: 12 }, (_, at) => `key${at}`);
@@ -35,7 +35,7 @@ describe('a large hash', () => {
     }
   });
 
-  it('that is a copy comes whole to a node that joins, in however many crates', async () => {
+  it('transfers every chunk of a copied hash to a joining node', async () => {
     const directives = { quorum: '3 1 1', partitions: '8' };
     const ring = await new SimRing(78, { nodes: 2, machines: 3, directives }).found();
     const lengths = [40, 100, 160, 220];
@@ -46,11 +46,13 @@ describe('a large hash', () => {
     }
     await ring.time.run(ring.join(2, [0]));
     const isOver = async () => (await ring.info(2)).get('ring_transition') === '0';
-    await ring.until(isOver, 60_000, 'the change is over');
+    await ring.until(isOver, 60_000, 'the layout change has finished');
     for (const other of [0, 1]) ring.crash(other, 'process');
     await ring.time.advance(5000);
     for (const length of lengths) {
-      expect(await ring.run(2, 'HLEN', `copy${length}`), `values of ${length}`).to.equal(1001);
+      expect(await ring.run(2, 'HLEN', `copy${length}`), `values of ${length} bytes`).to.equal(
+        1001,
+      );
     }
   });
 });

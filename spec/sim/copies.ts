@@ -1,6 +1,6 @@
 /**
- * Where the copies of each write lie, read off the disks: what an acknowledgement has to be true
- * of, and what a fault may destroy without asking for more than the protocol promises.
+ * Finds the replicas of each write by inspecting the simulated disks. Checkers use this to verify
+ * acknowledgements, and fault injectors to avoid destroying more than the protocol can tolerate.
  */
 import { emptyRecord, merge, type Record } from '../../lib/model/causal/record.ts';
 import {
@@ -17,11 +17,11 @@ import type { SimStorage } from './sim-storage.ts';
 export class Copies {
   readonly #ring: SimRing;
   readonly #ledger: Ledger;
-  /** Only what a power cut leaves counts as a copy. */
+  /** If true, only synced rows, which survive a power failure, count as replicas. */
   readonly #synced: boolean;
-  /** Machines that are being given up: what is on them is as good as lost. */
+  /** Machines that are being removed. Their data counts as lost. */
   readonly doomed = new Set<number>();
-  /** Every copy went with the power, before it was synced, as everysec allows. */
+  /** Writes and deletes whose loss is allowed, such as unsynced ones after a power failure. */
   readonly excused = new Set<KnownWrite | VersionVector>();
 
   constructor(ring: SimRing, ledger: Ledger, synced: boolean) {
@@ -30,12 +30,12 @@ export class Copies {
     this.#synced = synced;
   }
 
-  /** Nodes that hold a write, in a record or a hint. */
+  /** Returns the nodes that hold a write, in a record or a hint. */
   holders(key: string, write: KnownWrite): number[] {
     return nodesOf(this.#seen(key), ({ vv }) => covered(vv, write.dot));
   }
 
-  /** Rows of a node that hold a write: its record, and hints that count toward W. */
+  /** Returns the node's rows that hold a write: its record, and any hints that count toward W. */
   rowsWith(node: number, key: string, write: KnownWrite): string[] {
     return this.#rowsOf(node, key).filter((name) => {
       const stored = this.#storedIn(node, name);
@@ -44,7 +44,7 @@ export class Copies {
     });
   }
 
-  /** All records and hints of a key. */
+  /** Returns all records and hints of a key, on all nodes. */
   recordsOf(key: string): (readonly [node: number, record: Record])[] {
     return this.#ring.present.flatMap((node) => {
       const { rows } = this.#ring.at(node).disk;
@@ -55,21 +55,21 @@ export class Copies {
     });
   }
 
-  /** Nodes that have deleted all that this context has seen. */
+  /** Returns the nodes that have deleted every value that the context covers. */
   aware(key: string, context: VersionVector): number[] {
     const { flushedUpTo } = this.#ledger;
     const { forgotten } = this.#ledger.historyOf(key);
-    // What a flush has hidden, or all owners have agreed to forget, need not be remembered.
+    // Nodes need not retain dots that were flushed or purged.
     const needed = context.filter((dot) => dot.stamp > flushedUpTo && !covered(forgotten, dot));
     return nodesOf(this.#seen(key), (seen) => hasDeleted(seen, needed));
   }
 
-  /** Nodes that hold a hint of the key. */
+  /** Returns the nodes that hold a hint for the key. */
   hintHolders(key: string): number[] {
     return this.#ring.present.filter((node) => this.#rowsOf(node, key).some(isHint));
   }
 
-  /** Hints on all disks. */
+  /** Returns the number of hints on all disks. */
   hints(): number {
     let count = 0;
     const names = this.#ledger.hintNames;
@@ -80,13 +80,13 @@ export class Copies {
     return count;
   }
 
-  /** Whether a node has a sound record of the key. */
+  /** True if the node has an uncorrupted record of the key. */
   isHeldBy(node: number, key: string): boolean {
     const name = this.#ledger.dataNameOf(key) ?? '';
     return this.#ledger.decode(name, this.#ring.at(node).disk.rows.get(name)) !== undefined;
   }
 
-  /** Whether all that `node` holds of this key is held elsewhere too. */
+  /** True if every write and delete of the key that `node` holds is also on another node. */
   isSpare(node: number, key: string): boolean {
     const history = this.#ledger.historyOf(key);
     const all = this.#seen(key);
@@ -102,14 +102,14 @@ export class Copies {
     );
   }
 
-  /** Whether another node has seen all of this too. */
+  /** True if a node other than `node` has seen every write in `vv`. */
   isKnownBesides(node: number, key: string, vv: VersionVector): boolean {
     return this.#seen(key)
       .toSpliced(node, 1)
       .some((seen) => includes(seen.vv, vv));
   }
 
-  /** Whether no node holds a damaged record of this key. */
+  /** True if no node holds a corrupt record of the key. */
   isSound(key: string): boolean {
     const name = this.#ledger.dataNameOf(key) ?? '';
     return this.#ring.machines.every(({ disk }) => {
@@ -118,7 +118,7 @@ export class Copies {
     });
   }
 
-  /** Whether the disks of these nodes hold all that a record has, whatever happens to them. */
+  /** True if all the given nodes have synced every write of the record to disk. */
   areOn(nodes: readonly number[], key: string, { vv }: Record): boolean {
     const name = this.#ledger.dataNameOf(key) ?? '';
     const { forgotten } = this.#ledger.historyOf(key);
@@ -131,7 +131,7 @@ export class Copies {
     });
   }
 
-  /** A copy of this node was taken away: what only it held is lost, as a copied directory may do. */
+  /** Allows the loss of writes that existed only on `disk`, which belongs to a discarded clone. */
   excuseAll(disk: SimStorage): void {
     for (const [key, history] of this.#ledger.keys) {
       const data = this.#ledger.dataNameOf(key);
@@ -150,7 +150,10 @@ export class Copies {
     }
   }
 
-  /** The power has gone: what is nowhere any more was lost as everysec may lose it. */
+  /**
+   * After a power failure under `appendfsync everysec`, allows the loss of writes that no disk
+   * kept.
+   */
   excuseLost(): void {
     if (this.#synced) return;
     for (const [key, history] of this.#ledger.keys) {
@@ -164,7 +167,7 @@ export class Copies {
     }
   }
 
-  /** What each node knows of a key, its record and its hints taken together. */
+  /** Returns, for each node, the merge of its record and its hints for the key. */
   #seen(key: string): Record[] {
     return this.#ring.machines.map((_, node) => {
       let seen = emptyRecord;
@@ -199,7 +202,10 @@ function nodesOf(seen: readonly Record[], holds: (seen: Record) => boolean): num
   return [...seen.keys()].filter((node) => holds(seen[node] ?? emptyRecord));
 }
 
-/** A delete leaves no dot of its own: what it has seen is remembered, and none of it lives. */
+/**
+ * A delete has no dot, so it is detected by a version vector that includes its context while no
+ * sibling covered by that context remains.
+ */
 function hasDeleted({ vv, siblings }: Record, context: VersionVector): boolean {
   return includes(vv, context) && !siblings.some(({ dot }) => covered(context, dot));
 }

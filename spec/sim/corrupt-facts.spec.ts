@@ -1,10 +1,10 @@
-/** One corrupt row among the facts of a node, or among its libraries. */
+/** Recovery from one corrupt row of node metadata or of a function library. */
 import { expect } from 'chai';
 import { bodyStart } from '../../lib/storage/engine/row.ts';
 import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 
-describe('a node with one corrupt row of its facts', () => {
+describe('a node with one corrupt metadata row', () => {
   async function flushed(nodes: number): Promise<SimRing> {
     const ring = await new SimRing(1, { nodes }).found();
     await runAll(ring, 0, ['SET old 1', 'FLUSHALL', 'SET a 1', 'SET b 1']);
@@ -14,7 +14,7 @@ describe('a node with one corrupt row of its facts', () => {
 
   for (const nodes of [1, 3]) {
     for (const name of ['flush', 'reclaimed', 'node']) {
-      it(`starts in a ring of ${nodes}: ${name}`, async () => {
+      it(`starts in a ring of ${nodes} when its ${name} row is corrupt`, async () => {
         const ring = await flushed(nodes);
         flipRow(ring, 0, `m${name}`);
         await restart(ring, 0);
@@ -23,7 +23,7 @@ describe('a node with one corrupt row of its facts', () => {
     }
   }
 
-  it('writes a corrupt copy anew, so that the other one may go bad later', async () => {
+  it('rewrites a corrupt copy at startup, and so survives later corruption of the other copy', async () => {
     const ring = await flushed(1);
     for (const name of ['mflush', 'mflush-1']) {
       flipRow(ring, 0, name);
@@ -35,7 +35,7 @@ describe('a node with one corrupt row of its facts', () => {
   });
 
   for (const name of ['node', 'ring-0', 'ring-1']) {
-    it(`is sound from the second start on: ${name}`, async () => {
+    it(`reports healthy storage on the second restart after its ${name} row is corrupted`, async () => {
       const ring = await flushed(1);
       flipRow(ring, 0, `m${name}`);
       await restart(ring, 0);
@@ -44,7 +44,7 @@ describe('a node with one corrupt row of its facts', () => {
     });
   }
 
-  it('makes the second copy that an older version has not written', async () => {
+  it('adds the second copy of a metadata row that an older release wrote only once', async () => {
     const ring = await flushed(1);
     ring.at(0).disk.revert(Buffer.from('mflush-1'), undefined);
     await restart(ring, 0);
@@ -53,7 +53,7 @@ describe('a node with one corrupt row of its facts', () => {
     expect(await runAll(ring, 0, ['GET old', 'GET a'])).to.deep.equal([null, '1']);
   });
 
-  it('still tells that there were losses if their count is corrupt', async () => {
+  it('still reports lost records when the stored loss counter is corrupt', async () => {
     const ring = await flushed(1);
     ring.at(0).disk.revert(Buffer.from(lastRowOf(ring, 0, '\x01a') ?? '', 'latin1'), undefined);
     await restart(ring, 0);
@@ -62,13 +62,13 @@ describe('a node with one corrupt row of its facts', () => {
     expect((await ring.info(0)).get('lost_records')).to.equal('1');
   });
 
-  it('does not count its keys by a corrupt flush stamp', async () => {
+  it('ignores a corrupt flush timestamp when recounting keys', async () => {
     const ring = await flushed(1);
     const { disk } = ring.at(0);
     const row = Buffer.from(disk.rows.get('mflush') ?? []);
     row.writeUInt8(row.readUInt8(bodyStart) ^ 8, bodyStart);
     disk.revert(Buffer.from('mflush'), row);
-    // Everything is counted again after a failed batch.
+    // A failed batch triggers a recount scan.
     disk.failBatches = 1;
     await runAll(ring, 0, ['SET a 2']);
     await ring.time.advance(60_000);
@@ -76,7 +76,7 @@ describe('a node with one corrupt row of its facts', () => {
   });
 });
 
-describe('a node that is alone with a corrupt library', () => {
+describe('a single node with a corrupt function library', () => {
   const source = (name: string): string =>
     `#!lua name=${name}\nredis.register_function('f${name}', function() return 1 end)`;
 
@@ -89,14 +89,14 @@ describe('a node that is alone with a corrupt library', () => {
     return ring;
   }
 
-  it('is rid of it by FUNCTION FLUSH', async () => {
+  it('removes the corrupt library on FUNCTION FLUSH', async () => {
     const ring = await damaged();
     expect(await ring.run(0, 'FUNCTION', 'FLUSH')).to.equal('+OK');
     await restart(ring, 0);
     expect((await ring.info(0)).get('storage_state')).to.equal('ok');
   });
 
-  it('calls the others, saves, and takes it anew', async () => {
+  it('still runs other libraries and SAVE, and lets the corrupt library be replaced', async () => {
     const ring = await damaged();
     expect(await runAll(ring, 0, ['FCALL fgood 0', 'SAVE'])).to.deep.equal([1, '+OK']);
     expect(await ring.run(0, 'FUNCTION', 'LOAD', 'REPLACE', source('bad'))).to.equal('bad');

@@ -66,7 +66,7 @@ describe('changing the number of databases', () => {
     expect(await ring.run(1, 'CONFIG', 'GET', 'databases')).to.deep.equal({ databases: '16' });
   });
 
-  it('gives a joining node the count of the ring', async () => {
+  it('gives a joining node the database count of the ring', async () => {
     const ring = new SimRing(1, { nodes: 1, machines: 2 });
     ring.reconfigured.set('n1', { databases: '32' });
     await ring.found();
@@ -76,7 +76,7 @@ describe('changing the number of databases', () => {
     expect(await inDb(ring, 1, 20, 'GET', 'k')).to.equal('v');
   });
 
-  it('waits until every member is upgraded', async function () {
+  it('adds databases only once every member is upgraded', async function () {
     let released = await releasedNode();
     if (released === undefined) this.skip();
     const program = (node: number) => (node === 2 ? released : undefined);

@@ -1,8 +1,8 @@
 /**
- * Damage to disks. No fault destroys more than the protocol promises to
- * survive: what is destroyed lies on another node too, and nothing comes back that all others have
- * forgotten. A process is killed first, so that it finds the damage when it starts. What a node is,
- * and what it has promised, is spared: no other node could tell it.
+ * Injects disk faults within the limits that the protocol tolerates: destroyed data must also exist
+ * on another node, and data that all other nodes have purged is not brought back. The process is
+ * killed first, so that it finds the damage at startup. Node identity and Paxos promises are never
+ * damaged, because no peer could restore them.
  */
 import { emptyRecord } from '../../lib/model/causal/record.ts';
 import type { Clients } from './clients.ts';
@@ -25,7 +25,7 @@ export class DiskFaults {
     this.#random = referee.ring.time.stream('damage');
   }
 
-  /** To the disk of a node whose process is down. */
+  /** Damages the disk of a node. Its process must be down. */
   damage(node: number, kind: Damage): void {
     const { ring } = this.#referee;
     const isDone =
@@ -45,8 +45,8 @@ export class DiskFaults {
   }
 
   /**
-   * An earlier state of the disk of a node whose process is down. What all others have forgotten may
-   * come back with it: the node must notice.
+   * Restores a backup onto the disk of a stopped node. The backup may contain data that all other
+   * nodes have purged, so the node must detect the rollback.
    */
   restore(node: number, backup: SimStorage): void {
     const { ring, ledger, mark } = this.#referee;
@@ -61,14 +61,14 @@ export class DiskFaults {
     if (!mayGoBack) return;
     disk.copyOf(backup);
     ledger.restored.add(host);
-    ring.trace.add(host, 'is what it was');
+    ring.trace.add(host, 'restored from backup');
     mark('backup restored');
     this.#clients.robbed(node);
   }
 
   #damageLog(node: number, kind: 'lost-batch' | 'torn-tail'): boolean {
     const { ring, layouts } = this.#referee;
-    // A loss before a node has a ring looks as if it had lost all.
+    // Before a node has stored a layout, a partial loss is indistinguishable from a total loss.
     if (layouts.tableOf(node) === undefined) return false;
     const { disk } = ring.at(node);
     const where = kind === 'lost-batch' ? 'middle' : 'tail';

@@ -1,12 +1,11 @@
 /**
- * Every write that any disk of the ring has ever been handed, by its dot: what it wrote, the
- * operation behind it, and what it may rightly have superseded. Records are checked against it.
+ * The history of a key: every write submitted to any disk, indexed by dot, with its content, its
+ * client operation and the writes that it may supersede. Stored records are checked against it.
  *
- *   claims(write) = the context of a DYN.PUT; of every other write what its coordinator held, seen
- *                   when that hands the new row to its disk
- *
- * Where a coordinator died before that, its claims stay unknown, and what only they could explain
- * is let pass.
+ * The `claims` of a write are the versions that it may supersede. For DYN.PUT this is the client's
+ * context. For other writes it is the coordinator's version vector, observed when the coordinator
+ * submits the new row to its disk. If the coordinator crashed before that, the claims stay unknown
+ * and the checker accepts any loss that they might explain.
  */
 import type { Sibling } from '../../lib/model/causal/record.ts';
 import type { Stamp } from '../../lib/model/causal/stamp-clock.ts';
@@ -16,15 +15,17 @@ export interface KnownWrite {
   readonly dot: Dot;
   readonly order: Stamp;
   readonly expireAtMs: number;
-  /** Everything that replicas must agree on. */
+  /** The sibling's order, kind, expiry and value, on which all replicas must agree. */
   readonly content: string;
   readonly text: string;
-  /** Operations whose values or parts are in it; the last one made it, if it is new. */
+  /**
+   * Ids of the operations that contributed to the value. A new value was written by the last one.
+   */
   readonly operations: readonly number[];
   readonly foundAtMs: number;
-  /** Whose process coordinated it, once its own disk has been handed it. */
+  /** The coordinator's host, known once the write has been submitted to that host's disk. */
   host: string | undefined;
-  /** Its coordinator was a fallback, and wrote it into its hint. */
+  /** True if a fallback node coordinated the write and stored it in a hint. */
   madeInHint: boolean;
   claims: VersionVector | undefined;
 }
@@ -32,13 +33,15 @@ export interface KnownWrite {
 export class KeyHistory {
   readonly writes: KnownWrite[] = [];
   readonly #byDot = new Map<string, KnownWrite>();
-  /** Contexts of deletes that were sent to a node. */
+  /** Contexts of the DYN.DEL requests sent for this key. */
   readonly removals: VersionVector[] = [];
-  /** Operations that delete by contexts which clients don't see: what was there before they ended. */
+  /**
+   * Deletes whose context is hidden from clients. Each may remove any write made before it ended.
+   */
   readonly removers: { readonly endedAtMs: number }[] = [];
-  /** What its owners have agreed to forget. */
+  /** The versions that the owners have agreed to purge. */
   forgotten: VersionVector = [];
-  /** When a disk last gave up a row of it, a record or a hint. */
+  /** When a record or hint of this key was last deleted from any disk. */
   vanishedAtMs = Number.NEGATIVE_INFINITY;
 
   find(dot: Dot): KnownWrite | undefined {
@@ -64,12 +67,12 @@ export class KeyHistory {
     return write;
   }
 
-  /** Writes that stem from an operation. */
+  /** Returns the writes that contain the value of the given operation. */
   of(operation: number): KnownWrite[] {
     return this.writes.filter(({ operations }) => operations.includes(operation));
   }
 
-  /** Whether a copy that has seen `vv` may rightly be without this write. */
+  /** True if a replica with version vector `vv` may legitimately lack this write's value. */
   explains(write: KnownWrite, vv: VersionVector): boolean {
     if (this.removals.some((context) => covered(context, write.dot))) return true;
     if (this.removers.some(({ endedAtMs }) => write.foundAtMs <= endedAtMs)) return true;
@@ -79,7 +82,7 @@ export class KeyHistory {
     });
   }
 
-  /** The highest stamp of this actor that is known, below `stamp`. */
+  /** Returns the latest known dot of the same actor that precedes the given dot. */
   before({ actor, stamp }: Dot): Dot | undefined {
     let latest: Dot | undefined;
     for (const { dot } of this.writes) {
@@ -98,7 +101,9 @@ export function dotName({ actor, stamp }: Dot): string {
   return `${actor.toString(36)}.${stamp}`;
 }
 
-/** What clients write: `v12.` by SET and the like, `<34>` by APPEND. */
+/**
+ * Extracts operation ids from a value. SET and similar commands write `v12.`; APPEND adds `<34>`.
+ */
 export function operationsIn(text: string): number[] {
   return [...text.matchAll(/v(\d+)\.|<(\d+)>/g)].map((match) => Number(match[1] ?? match[2]));
 }

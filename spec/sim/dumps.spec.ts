@@ -1,9 +1,9 @@
-/** SAVE and DYN.LOAD in rings, beside other clients and with members that are down. */
+/** SAVE and DYN.LOAD in a ring, with concurrent clients and with members down. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-describe('SAVE in a ring of more members than copies', () => {
-  it('writes each key with the expiry that its value had', async () => {
+describe('SAVE in a ring with more than N members', () => {
+  it('saves each value with its expiry while clients set and delete the keys', async () => {
     const ring = await new SimRing(71, { nodes: 5 }).found();
     const keys = Array.from({ length: 24 }, (_, n) => `lock:${n}`);
     let isOver = false;
@@ -28,13 +28,17 @@ describe('SAVE in a ring of more members than copies', () => {
   });
 
   for (const away of [2, 3]) {
-    it(`keeps the last file while ${away} owners of the only key are away`, async () => {
+    it(`fails and keeps the previous dump while ${away} owners of a key are down`, async () => {
       const ring = await new SimRing(2, { nodes: 7 }).found();
       await ring.run(0, 'SET', 'only', 'v');
       await ring.time.advance(500);
       const holds = (node: number): boolean =>
         [...ring.at(node).disk.rows.keys()].some((name) => name.endsWith('only'));
-      await ring.until(() => ring.present.filter(holds).length === 3, 10_000, 'it is on the disks');
+      await ring.until(
+        () => ring.present.filter(holds).length === 3,
+        10_000,
+        'all owners have stored the key',
+      );
       const other = ring.present.find((node) => !holds(node)) ?? 0;
       expect(await ring.run(other, 'SAVE')).to.equal('+OK');
       for (const node of ring.present.filter(holds).slice(0, away)) ring.crash(node, 'process');
@@ -48,10 +52,10 @@ describe('SAVE in a ring of more members than copies', () => {
 });
 
 describe('DYN.LOAD', () => {
-  it('answers an error while too few owners are there, and loads all when they are back', async () => {
+  it('fails while too few owners are up, and loads every key once they return', async () => {
     const ring = await new SimRing(72, { nodes: 3 }).found();
     const keys = Array.from({ length: 30 }, (_, n) => `page:${n}`);
-    // More than is read from the disk at once, of bytes that do not shrink.
+    // Incompressible values make the dump larger than a single disk read.
     const chance = ring.time.stream('pages');
     const page = Buffer.from(Array.from({ length: 100_000 }, () => chance.below(256)));
     for (const key of keys) await ring.run(0, 'SET', key, page);

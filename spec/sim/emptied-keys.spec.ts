@@ -1,4 +1,4 @@
-/** An owner that has only a part of a collection is cut off, and its client takes all it finds. */
+/** A partitioned owner holds only part of a collection, and its client removes all of that part. */
 import { expect } from 'chai';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -8,9 +8,9 @@ const healedMs = 90_000;
 const namesOf = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, at) => `${at}`.padStart(4, '0'));
 
-describe('the removal of the last element that an owner knows', () => {
+describe('removing the last element that an owner knows of', () => {
   let ring: SimRing;
-  /** Its first owner is the second node. */
+  /** A key whose preferred coordinator is n2. */
   let key: string;
 
   beforeEach(async () => {
@@ -21,7 +21,7 @@ describe('the removal of the last element that an owner knows', () => {
     }
   });
 
-  /** The first node misses one write and gets the next; answers what ends its cut. */
+  /** Makes n1 miss one write and receive the next, then isolates it. Returns the heal function. */
   async function cutBehind(missed: readonly Word[], next: readonly Word[]): Promise<() => void> {
     ring.crash(0, 'process');
     await ring.run(1, ...missed);
@@ -57,7 +57,7 @@ describe('the removal of the last element that an owner knows', () => {
   }
 
   for (const count of [[], [2], [100]]) {
-    it(`leaves older ones that it has missed: ${['SPOP', ...count].join(' ')}`, async () => {
+    it(`keeps older elements that the owner missed: ${['SPOP', ...count].join(' ')}`, async () => {
       const mend = await cutBehind(['SADD', key, 'a', 'b'], ['SADD', key, 'x', 'y', 'z']);
       expect(await takeAll(...count)).to.have.members(['x', 'y', 'z']);
       mend();
@@ -65,7 +65,7 @@ describe('the removal of the last element that an owner knows', () => {
     });
   }
 
-  it('leaves them also if another owner has made it, and an addition follows', async () => {
+  it('keeps missed elements when another owner did the removal and an SADD follows', async () => {
     const script = "for _, c in ipairs({'SADD', 'SREM'}) do redis.call(c, KEYS[1], 'x') end";
     const both = `${script} redis.call('EXPIRE', KEYS[1], 5000)`;
     const mend = await cutBehind(['SADD', key, 'a', 'b'], ['EVAL', both, 1, key]);
@@ -75,7 +75,7 @@ describe('the removal of the last element that an owner knows', () => {
     await expectLeft(['a', 'b', 'y']);
   });
 
-  it('leaves crates that it has missed, and so does an addition', async () => {
+  it('keeps missed snapshot chunks when the owner adds and pops an element', async () => {
     const names = namesOf(1001);
     await ring.run(1, 'SADD', `{${key}}source`, ...names);
     const mend = await cutBehind(['COPY', `{${key}}source`, key], ['EXPIRE', key, 5000]);
@@ -85,7 +85,7 @@ describe('the removal of the last element that an owner knows', () => {
     await expectLeft(names);
   });
 
-  it('shows the crates of another type that the other side of a split has made', async () => {
+  it('reveals a chunked set that was created on the other side of a network partition', async () => {
     await ring.run(1, 'SADD', 'source', ...namesOf(1001));
     await restartAll();
     const mend = ring.split();
@@ -100,7 +100,7 @@ describe('the removal of the last element that an owner knows', () => {
     await expectLeft(namesOf(1001));
   });
 
-  it('shows the other type at once, so that a SET replaces that one for good', async () => {
+  it('reveals a sibling of another type immediately, so that SET replaces it permanently', async () => {
     const mend = ring.split();
     await ring.time.advance(3000);
     expect(await ring.run(1, 'HSET', key, 'field', 1)).to.equal(1);
@@ -110,7 +110,7 @@ describe('the removal of the last element that an owner knows', () => {
     await ring.time.advance(healedMs);
     await restartAll();
     expect(await ring.run(0, 'SPOP', key)).to.equal('x');
-    // With R = 1 a node reads its own copy, which gets the change a moment later.
+    // With R = 1 a node reads its own replica, which receives the change slightly later.
     await ring.time.advance(100);
     expect(await ring.run(0, 'TYPE', key)).to.equal('+hash');
     expect(await ring.run(0, 'SET', key, 'text')).to.equal('+OK');
@@ -118,7 +118,7 @@ describe('the removal of the last element that an owner knows', () => {
     for (const node of ring.present) expect(await ring.run(node, 'GET', key)).to.equal('text');
   });
 
-  it('ends a key that two sides have emptied, once a command has read it from the disk', async () => {
+  it('deletes a key emptied from both sides of a partition once a command loads it from disk', async () => {
     await ring.run(1, 'SADD', key, 'a', 'b');
     await ring.time.advance(100);
     const mend = ring.split();
@@ -137,7 +137,7 @@ describe('the removal of the last element that an owner knows', () => {
     for (const node of ring.present) expect(await ring.run(node, 'EXISTS', key)).to.equal(0);
   });
 
-  it('soon ends a key with crates that an earlier process has made', async () => {
+  it('eventually deletes an emptied key whose chunks were written before a restart', async () => {
     await ring.run(1, 'SADD', `{${key}}source`, ...namesOf(1001));
     await ring.run(1, 'COPY', `{${key}}source`, key);
     await restartAll();
@@ -146,7 +146,7 @@ describe('the removal of the last element that an owner knows', () => {
     for (const node of ring.present) expect(await ring.run(node, 'EXISTS', key)).to.equal(0);
   });
 
-  it('ends a key with elements of an earlier process at once, and all forget it', async () => {
+  it('deletes an emptied key written before a restart at once, and purges its tombstones', async () => {
     await ring.run(1, 'SADD', key, ...namesOf(10));
     await restartAll();
     expect(await takeAll()).to.have.length(10);

@@ -1,11 +1,11 @@
 /**
- * What ends a collection ends all that was acknowledged of it, also where the node that decides has
- * just come back and has not been told of it yet.
+ * Deleting, overwriting or expiring a collection must remove all its acknowledged elements, even if
+ * the coordinator has just restarted and has not received them yet.
  */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-/** Each node comes first for some of them. */
+/** Enough keys that every node is the preferred coordinator of some. */
 const keysOfEach = 8;
 const ends: readonly (readonly [verb: string, ...more: readonly string[]])[] = [
   ['DEL'],
@@ -14,9 +14,9 @@ const ends: readonly (readonly [verb: string, ...more: readonly string[]])[] = [
   ['PEXPIRE', '1'],
 ];
 
-describe('a hash that was made while the first owner of its key was away', () => {
-  it('ends as a whole once that one is back', async () => {
-    // Without hints it learns of the hash by comparing copies, after this.
+describe('a hash created while its preferred coordinator was down', () => {
+  it('is removed entirely by DEL, SET or PEXPIRE right after the coordinator returns', async () => {
+    // Without hints, the coordinator receives the hash only later, through anti-entropy.
     const directives = { 'hint-quota-bytes': '0' };
     const ring = await new SimRing(76, { nodes: 3, directives }).found();
     const plans = ends.flatMap(([verb, ...more], kind) =>
@@ -39,8 +39,8 @@ describe('a hash that was made while the first owner of its key was away', () =>
   });
 });
 
-describe('a hash whose time is over', () => {
-  it('does not come back with the next one from an owner that has not cleaned up', async () => {
+describe('an expired hash', () => {
+  it('does not regain old fields from a stale owner when the key is recreated', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).found();
     const keys = Array.from({ length: 5 * keysOfEach }, (_, at) => `session${at}`);
     for (const key of keys) {
@@ -50,7 +50,7 @@ describe('a hash whose time is over', () => {
     const records = async (node: number): Promise<number> =>
       Number((await ring.info(node)).get('records'));
     const before = await records(0);
-    // It stands still for a moment now and then, so that the others do not miss it yet.
+    // Pause the third owner in short bursts, so that its peers do not mark it as down.
     const isCleaned = async (): Promise<boolean> => {
       ring.pause(2);
       await ring.time.advance(150);
@@ -69,12 +69,12 @@ describe('a hash whose time is over', () => {
     }
   });
 
-  it('neither shows itself empty nor ends the next one, when all clocks are set back', async () => {
+  it('neither reappears empty nor expires a recreated key when all clocks are set back', async () => {
     const ring = await new SimRing(78, { nodes: 3 }).found();
     await ring.run(0, 'HSET', 'session', 'old', 1);
     await ring.run(0, 'HSET', 'other', 'old', 1);
     for (const key of ['session', 'other']) await ring.run(0, 'PEXPIRE', key, 100);
-    // By then the owners have agreed that its fields are gone.
+    // Wait until the owners have agreed that the expired fields are deleted.
     await ring.time.advance(20_000);
     for (const machine of ring.machines) machine.offsetMs -= 600_000;
     await ring.time.advance(3000);
@@ -88,8 +88,8 @@ describe('a hash whose time is over', () => {
   });
 });
 
-describe('a hash that was flushed, made anew and deleted while an owner was away', () => {
-  it('leaves no rows, although that one merges it with what it had before the flush', async () => {
+describe('a hash that was flushed, recreated and deleted while an owner was down', () => {
+  it('leaves no rows after the returning owner merges its pre-flush data', async () => {
     const ring = await new SimRing(95, { nodes: 3 }).found();
     const keys = Array.from({ length: 200 }, (_, at) => `hash${at}`);
     const forAll = (name: string, ...words: readonly string[]): Promise<unknown> =>
@@ -109,8 +109,8 @@ describe('a hash that was flushed, made anew and deleted while an owner was away
   });
 });
 
-describe('hashes that expire', () => {
-  it('are forgotten without a unit of work for each', async () => {
+describe('expired hashes', () => {
+  it('are purged without running a transaction per key', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).found();
     for (let at = 0; at < 30; at += 1) {
       await ring.run(0, 'HSET', `hash${at}`, 'a', 1, 'b', 2);

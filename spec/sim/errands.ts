@@ -1,6 +1,7 @@
 /**
- * What runs have in common whose clients go about their errands while a ring of three has trouble,
- * and which are judged once it has healed (carts.ts, transfers.ts).
+ * The shared harness for application workloads such as carts.ts and transfers.ts. Clients run
+ * against a small ring while faults are injected, and the result is checked after the ring has
+ * healed.
  */
 
 import type { Random } from '../../lib/base/runtime/ports.ts';
@@ -15,30 +16,30 @@ import { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
 
 export const nodes = 3;
-/** Longer than any request takes. */
+/** Client timeout, which is longer than any request should take. */
 const patienceMs = 8000;
-/** So soon a client notices that its node has died. */
+/** How often a waiting client checks whether its node has crashed. */
 const goneMs = 20;
 const healMs = 130_000;
 
 /**
- * Of values that two sides have set the one with the higher stamp counts, and a node that was
- * killed begins anew with stamps that are so far ahead.
+ * How far ahead a node's timestamps may be after a crash. Concurrent writes are resolved by
+ * timestamp, so a write can win over another that was made up to this much later.
  */
 export const aheadMs = 10_000;
 
-/** In which a key agrees with elements that two sides have changed. */
+/** Time allowed for a key's metadata to be reconciled with concurrently changed elements. */
 export const tidyMs = 15_000;
 
-/** In which a ring forgets what was removed. */
+/** Time allowed for the ring to purge tombstones. */
 const forgetMs = 200_000;
 
-/** Does so many errands at a node. */
+/** Runs `count` client operations against a node. */
 type Client = (node: number, count: number) => Promise<void>;
 
 const troubles = ['cut', 'cut', 'cut', 'crash', 'pause', 'damage', 'join', 'leave'] as const;
 
-/** What is sent over one connection may be told long before what was sent over another. */
+/** Returns a highly variable network delay, so that messages on different links are reordered. */
 function unsteadyMs(random: Random): number {
   const most = random.below(5) === 0 ? 8000 : 400;
   return random.below(most) / 1000;
@@ -54,16 +55,18 @@ type Play = (errands: Errands, random: SeededRandom) => Promise<Findings>;
 export interface RingKind {
   readonly members?: number;
   readonly quorum?: string;
-  /** False: an owner that was away gets what it has missed only once all trouble is over. */
+  /** If false, hints are disabled and anti-entropy is blocked until all faults have ended. */
   readonly hasHints?: boolean;
 }
 
-/** In every other ring a single owner may write, so that both sides of a split do. */
+/**
+ * For even seeds, selects a ring with R = W = 1, so that both sides of a partition accept writes.
+ */
 export function splitRing(seed: number): RingKind {
   return seed % 2 === 0 ? { members: 4, quorum: '3 1 1' } : {};
 }
 
-/** `name` of the kind of run: its plans have a chance of their own. */
+/** Runs a workload on a new simulated ring. `name` selects the workload's random stream. */
 export async function runErrands(
   seed: number,
   name: string,
@@ -109,7 +112,7 @@ export async function runErrands(
 
 export type Requests = readonly (readonly Word[])[];
 
-/** Characters of a reply in the trace. */
+/** Maximum number of characters of a reply to include in the trace. */
 const tracedMax = 500;
 
 function shown(word: Word): string {
@@ -118,11 +121,13 @@ function shown(word: Word): string {
 
 export class Errands {
   readonly ring: SimRing;
-  /** Of the rare troubles. */
+  /** Counts of rare faults, for coverage. */
   readonly counts = new Map<string, number>();
-  /** At the beginning. */
+  /** Initial number of members. */
   readonly #members: number;
-  /** The node whose disk loses rows: with a second one, a record might lose all its copies. */
+  /**
+   * The only node allowed to lose rows. With two such nodes, a record could lose all its replicas.
+   */
   #damaged: number | undefined;
   #isChanged = false;
 
@@ -131,12 +136,15 @@ export class Errands {
     this.#members = members;
   }
 
-  /** Whether every read in a `splitRing` meets every acknowledged write. */
+  /** True if every read sees every acknowledged write, in a ring from `ringOptionsFor`. */
   get doQuorumsOverlap(): boolean {
     return this.#members === nodes && this.#damaged === undefined;
   }
 
-  /** Some clients, and up to four troubles meanwhile; a few come back after a long time. */
+  /**
+   * Runs several clients under up to four faults. A few runs repeat this after tombstones are
+   * purged.
+   */
   async visit(random: SeededRandom, client: Client): Promise<void> {
     await this.#amidTrouble(random, client);
     if (!random.chance(0.03)) return;
@@ -154,7 +162,7 @@ export class Errands {
     await this.ring.time.run(lasting);
   }
 
-  /** Something that lasts for a while. */
+  /** Injects one random temporary fault or membership change. */
   #trouble(random: SeededRandom): void {
     const node = random.below(this.#members);
     const forMs = random.between(50, 4000);
@@ -167,7 +175,7 @@ export class Errands {
     else this[kind](node, forMs);
   }
 
-  /** The node alone, or half of four. */
+  /** Returns the nodes to isolate: `node` alone, or half of a four-member ring. */
   #sideOf(node: number): readonly number[] {
     return this.#members === 4 ? [node, (node + 1) % this.#members] : [node];
   }
@@ -178,14 +186,14 @@ export class Errands {
     });
   }
 
-  /** Settles when the node serves clients. */
+  /** Resolves once the node accepts clients. */
   async untilUp(node: number): Promise<void> {
     while (!this.ring.at(node).isUp) await this.sleep(50);
   }
 
   /**
-   * One after the other on a connection of their own; what is not answered in time, or while the
-   * process lives, is undefined.
+   * Sends requests sequentially on a new connection. After a timeout or a crash of the node, the
+   * reply is undefined and the remaining requests are skipped.
    */
   async ask(node: number, requests: Requests): Promise<readonly unknown[]> {
     const session = this.ring.session(node);
@@ -203,7 +211,7 @@ export class Errands {
     wait.untilMs = 0;
     const asked = requests.map((words) => words.map(shown).join(' ')).join(', ');
     const last = JSON.stringify(replies.at(-1))?.slice(0, tracedMax);
-    this.ring.trace.add(`n${node + 1}`, `${asked} -> ${last}, asked at ${fromMs}`);
+    this.ring.trace.add(`n${node + 1}`, `${asked} -> ${last}, sent at ${fromMs}`);
     return replies;
   }
 
@@ -214,7 +222,7 @@ export class Errands {
     }
   }
 
-  /** Cuts these nodes off from all others for a while. */
+  /** Partitions the given nodes from all others for `forMs`. */
   cutOff(side: readonly number[], forMs: number): void {
     const { ring } = this;
     const others = [...ring.machines.keys()].filter((node) => !side.includes(node));
@@ -227,14 +235,14 @@ export class Errands {
     });
   }
 
-  /** Kills a process, and starts it again after a while. */
+  /** Kills a node and restarts it after `forMs`. */
   crash(node: number, forMs: number, kind: 'process' | 'power' = 'process'): void {
     const { ring } = this;
     ring.crash(node, kind);
     ring.time.timers().after(forMs, () => this.#startAgain(node));
   }
 
-  /** As `crash`, and the next process finds records missing or damaged. */
+  /** Like `crash`, but the node restarts with missing or corrupt records. */
   damage(node: number, forMs: number, random: SeededRandom): void {
     this.crash(node, forMs);
     if (this.#damaged !== undefined) return;
@@ -242,7 +250,7 @@ export class Errands {
     this.counts.set('rows lost', loseRows(this.ring, node, random));
   }
 
-  /** The spare machine joins. */
+  /** Adds the spare machine to the ring. */
   join(fillMs: number): void {
     const { ring } = this;
     if (!this.#beginChange(fillMs)) return;
@@ -250,12 +258,17 @@ export class Errands {
     void ring.join(ring.machines.length - 1, ring.present);
   }
 
-  /** Its process goes on until the run is over. The ring may refuse it. */
+  /**
+   * Asks a node to leave, which the ring may refuse. Its process keeps running until the run ends.
+   */
   leave(node: number, fillMs: number): void {
     if (this.#beginChange(fillMs)) void this.ask(node, [['DYN.RING', 'LEAVE', `n${node + 1}`]]);
   }
 
-  /** False: a run has one change. For so long new owners get what is written, and nothing older. */
+  /**
+   * Starts the run's only membership change, or returns false if one has already started. Partition
+   * transfers are blocked for `transferDelayMs`, so new owners receive only new writes at first.
+   */
   #beginChange(fillMs: number): boolean {
     if (this.#isChanged) return false;
     this.#isChanged = true;
@@ -265,13 +278,13 @@ export class Errands {
     return true;
   }
 
-  /** Stops it cleanly, and starts it again after a while. */
+  /** Stops a node cleanly and restarts it after `forMs`. */
   restart(node: number, forMs = 0): void {
     const away = this.ring.stop(node).then(() => this.sleep(forMs));
     void away.then(() => this.#startAgain(node));
   }
 
-  /** Unless it is already on its way, because the run is over (`settled`). */
+  /** Starts a node, unless `healAndConverge` has already done so. */
   #startAgain(node: number): void {
     if (this.ring.at(node).state === 'down' && this.ring.isPresent(node))
       void this.ring.start(node);
@@ -284,8 +297,8 @@ export class Errands {
   }
 
   /**
-   * Ends all trouble, and asks every node the same until they answer alike twice; undefined: they
-   * never do.
+   * Ends all faults and polls every node until all give the same result twice in a row. Returns
+   * that result, or undefined on timeout.
    */
   async settled(ask: (node: number) => Promise<string>): Promise<string | undefined> {
     const { ring } = this;
@@ -316,10 +329,13 @@ export class Errands {
       return ring.present.every((node) => ring.at(node).isUp);
     };
     await ring.until(areUp, healMs, 'all nodes are up');
-    if (this.#isChanged) await ring.until(() => this.#isAtRest(), healMs, 'the change is over');
+    if (this.#isChanged)
+      await ring.until(() => this.#isAtRest(), healMs, 'the layout change has finished');
   }
 
-  /** Whether no node knows of a change, and one that has left holds nothing; that one is stopped. */
+  /**
+   * True if no node reports a layout change in progress. Stops any node that has finished leaving.
+   */
   async #isAtRest(): Promise<boolean> {
     const { ring } = this;
     const { present } = ring;

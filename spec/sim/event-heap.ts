@@ -1,6 +1,6 @@
 /**
- * What will happen, the next thing first: a binary heap ordered by (instant, tie-break, order of
- * making). With a random tie-break, things that happen at the same instant happen in any order.
+ * The simulator's event queue: a binary min-heap ordered by time, tie-breaker and insertion order.
+ * A random tie-breaker lets simultaneous events run in any order.
  */
 export interface Event {
   readonly atMs: number;
@@ -13,7 +13,10 @@ export interface Event {
 export class EventHeap {
   readonly #events: Event[] = [];
 
-  /** Events that will run: cancelled ones stay until their instant. */
+  /**
+   * Number of events that will run. Cancelled events stay in the heap until due and are not
+   * counted.
+   */
   get pending(): number {
     return this.#events.reduce((count, { cancelled }) => count + (cancelled ? 0 : 1), 0);
   }

@@ -1,4 +1,4 @@
-/** One element of a collection, as DYN.GET and DYN.EXPLAIN show it: alone and over a ring. */
+/** DYN.GET and DYN.EXPLAIN for a single collection element, on one node and in a ring. */
 import { expect } from 'chai';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -15,9 +15,9 @@ async function explained(ring: SimRing, node: number, ...words: readonly Word[])
   return (await ring.run(node, 'DYN.EXPLAIN', ...words)) as Explained;
 }
 
-describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
-  it('show what both sides of a split have set, until the next write replaces it', async () => {
-    // Each side goes on with one owner.
+describe('DYN.GET and DYN.EXPLAIN with FIELD, in a ring', () => {
+  it('show the siblings from both sides of a partition until the next write replaces them', async () => {
+    // With R = W = 1, both sides stay available.
     const ring = await new SimRing(71, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
     await ring.run(1, 'HSET', 'cart', 'milk', 1, 'bread', 2);
     await ring.time.advance(500);
@@ -37,7 +37,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
         const versions = new Set(owners.map(({ version }) => version));
         return versions.size === 1 && owners.every((one) => one.siblings === expected.length);
       };
-      await ring.until(areEqual, settleMs, 'all owners hold the same of the element');
+      await ring.until(areEqual, settleMs, 'all owners hold the same version of the element');
       for (const node of [0, 1, 2]) {
         const shown = await ring.run(node, 'DYN.GET', 'cart', 'FIELD', 'milk');
         expect(shown).to.deep.equal([null, expected]);
@@ -49,7 +49,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
     await showAll(['5']);
   });
 
-  it('answer at a node that does not own the key', async () => {
+  it('work on a node that does not own the key', async () => {
     const ring = await new SimRing(72, { nodes: 3, quorum: [2, 2, 2] }).found();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
     const { slot } = await explained(ring, 0, 'cart');
@@ -62,7 +62,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
     }
   });
 
-  it('name the hint that is kept for an owner that is away', async () => {
+  it('list the hint stored for an owner that is down', async () => {
     const ring = await new SimRing(73, { nodes: 3 }).found();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'cart')) as readonly string[];
@@ -76,7 +76,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
     expect(hints[0]).to.have.property('1', owners[2]);
   });
 
-  it('DYN.EXPLAIN answers at an owner that has lost all others, where DYN.GET is refused', async () => {
+  it('serve DYN.EXPLAIN but refuse DYN.GET on an isolated owner', async () => {
     const ring = await new SimRing(75, { nodes: 3 }).found();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
     await ring.time.advance(500);
@@ -88,7 +88,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, over a ring', () => {
   });
 });
 
-describe('DYN.GET and DYN.EXPLAIN of one element, on one node', () => {
+describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
   let ring: SimRing;
   before(async () => {
     ring = await new SimRing(74, { nodes: 1, quorum: [1, 1, 1] }).found();
@@ -96,7 +96,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, on one node', () => {
 
   const run = (...words: readonly Word[]): Promise<unknown> => ring.run(0, ...words);
 
-  it('show an element of each type in its own form, and none that is not there', async () => {
+  it('return an element of each collection type, and no values for a missing element', async () => {
     const odd = Buffer.from([0, 255, 13, 10]);
     await run('HSET', 'hash', 'f', 'v', '', 'empty', odd, 'odd', 'local', 'l');
     await run('SADD', 'set', 'a');
@@ -126,7 +126,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, on one node', () => {
     }
   });
 
-  it('show an element that was copied with thousands of others, and what is set of it since', async () => {
+  it('show an element stored in a snapshot chunk, and later changes to it', async () => {
     const pairs = Array.from({ length: 2000 }, (_, at) => [`f${at}`, at]).flat();
     await run('HSET', 'many', ...pairs);
     await run('COPY', 'many', 'copy');
@@ -145,7 +145,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, on one node', () => {
     expect(await run('DYN.GET', 'copy', 'FIELD', 'f7')).to.deep.equal([null, []]);
   });
 
-  it('refuse a key without elements, and what is no name of one', async () => {
+  it('reject missing keys, string keys and invalid element names', async () => {
     await run('SET', 'string', 1);
     await run('RPUSH', 'items', 'a');
     await run('XADD', 'entries', '5-1', 'f', 'v');
@@ -162,7 +162,7 @@ describe('DYN.GET and DYN.EXPLAIN of one element, on one node', () => {
   });
 });
 
-describe('a key whose elements both sides of a split have changed', () => {
+describe('a hash changed on both sides of a network partition', () => {
   const begin = async (): Promise<{ ring: SimRing; mend: () => void }> => {
     const ring = await new SimRing(73, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
     await ring.run(1, 'HSET', 'cart', 'milk', 1, 'bread', 2);
@@ -182,10 +182,10 @@ describe('a key whose elements both sides of a split have changed', () => {
       const answers = await Promise.all([0, 1, 2].map((node) => shown(ring, node)));
       return answers.every((answer) => answer === JSON.stringify(expected));
     };
-    return ring.until(isSo, settleMs, `all nodes answer ${JSON.stringify(expected)}`);
+    return ring.until(isSo, settleMs, `all nodes return ${JSON.stringify(expected)}`);
   };
 
-  it('is gone if each has removed what the other has left', async () => {
+  it('is deleted if the two sides together removed all fields', async () => {
     const { ring, mend } = await begin();
     await ring.run(0, 'HDEL', 'cart', 'milk');
     await ring.run(1, 'HDEL', 'cart', 'bread');
@@ -194,11 +194,11 @@ describe('a key whose elements both sides of a split have changed', () => {
   });
 
   for (const deleter of [0, 1]) {
-    it(`is gone if n${deleter + 1} has deleted it, and the other side has set its expiry`, async () => {
+    it(`stays deleted if n${deleter + 1} deleted it while the other side set a TTL`, async () => {
       const { ring, mend } = await begin();
       await ring.run(deleter, 'DEL', 'cart');
       expect(await ring.run(1 - deleter, 'EXPIRE', 'cart', 1000)).to.equal(1);
-      // No node has its elements in memory any more.
+      // Restart all nodes so that none has the elements cached.
       for (const node of [0, 1, 2]) ring.crash(node, 'process');
       mend();
       await ring.startAll();
@@ -207,7 +207,7 @@ describe('a key whose elements both sides of a split have changed', () => {
     });
   }
 
-  it('is there with what one has added, if the other has deleted it', async () => {
+  it('keeps only the field that one side added while the other side deleted the key', async () => {
     const { ring, mend } = await begin();
     await ring.run(0, 'DEL', 'cart');
     await ring.run(1, 'HSET', 'cart', 'beer', 6);

@@ -1,9 +1,9 @@
 /**
- * What a ring forgets on purpose: records that are dead, and actors of long version vectors that
- * have no value left in theirs (rule: forgetting by agreement). To be forgotten it must be
- * superseded on every disk, hints included, and stay so.
+ * Checks tombstone purging and version vector pruning (rule: forgetting by agreement). A write may
+ * be purged only if it is superseded on every disk, including in hints, and it must stay
+ * superseded.
  *
- *   I5   nothing that an owner has forgotten lives anywhere, at that moment or ever after
+ *   I5   no value that an owner has purged is live on any node, then or later
  */
 import { type Record, type Sibling, siblingKind } from '../../lib/model/causal/record.ts';
 import { covered, join, type VersionVector } from '../../lib/model/causal/version-vector.ts';
@@ -27,7 +27,10 @@ export class Forgetting {
     this.#parties = parties;
   }
 
-  /** An owner drops its record of a key; false: it was alive, or a flush has hidden it. */
+  /**
+   * Checks a record that an owner deletes. Returns false if it was live or flushed, and so not
+   * reaped.
+   */
   reap(host: string, key: string, record: Record): boolean {
     const { flushedUpTo } = this.#parties.ledger;
     if (record.vv.every(({ stamp }) => stamp <= flushedUpTo)) return false;
@@ -37,22 +40,22 @@ export class Forgetting {
     return true;
   }
 
-  /** An owner forgets what these actors wrote. */
+  /** Checks that an owner may prune these entries from a version vector. */
   prune(host: string, key: string, gone: VersionVector): void {
     this.#forget(host, key, gone);
     this.#parties.mark('version vector pruned');
   }
 
-  /** A disk is handed something that it did not have. */
+  /** Checks that a sibling newly written to a disk does not resurrect a purged value. */
   appears(where: string, history: KeyHistory, sibling: Sibling): void {
     if (!covered(history.forgotten, sibling.dot)) return;
     if (!this.#lives(sibling)) {
-      this.#parties.mark('told of what was forgotten');
+      this.#parties.mark('purged version received again');
       return;
     }
     this.#parties.complain(
       'I5',
-      `${where}: ${dotName(sibling.dot)} was forgotten, and lives again`,
+      `${where}: ${dotName(sibling.dot)} was resurrected after being purged`,
     );
   }
 
@@ -66,8 +69,8 @@ export class Forgetting {
         return covered(gone, sibling.dot) && this.#lives(sibling);
       });
       if (risen === undefined) continue;
-      const where = `${dotName(risen.dot)} lives on n${node + 1}`;
-      complain('I5', `${host} forgets what it knows of ${key}, and ${where}`);
+      const where = `${dotName(risen.dot)} is still live on n${node + 1}`;
+      complain('I5', `${host} purged versions of ${key}, but ${where}`);
     }
   }
 

@@ -1,4 +1,4 @@
-/** Owners whose disks have no room, now and then or all together. */
+/** Owners whose disks are full, either intermittently or all at once. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
@@ -6,8 +6,8 @@ import { SimRing } from './sim-ring.ts';
 const full = 0;
 const empty = Number.POSITIVE_INFINITY;
 
-describe('a disk without room', () => {
-  it('costs a list of its node nothing, however often it comes and goes', async () => {
+describe('full disks', () => {
+  it("loses no list operations while the coordinator's disk repeatedly fills and empties", async () => {
     const ring = await new SimRing(1, { nodes: 5 }).found();
     const lists = new Map<string, string[]>();
     for (let at = 0; lists.size < 20; at += 1) {
@@ -30,7 +30,7 @@ describe('a disk without room', () => {
     }
   });
 
-  it('leaves reads of everything, at all nodes at once', async () => {
+  it('keeps serving reads when every disk is full', async () => {
     const ring = await new SimRing(2, { nodes: 3 }).found();
     await ring.run(0, 'SET', 'text', 'x');
     await ring.run(0, 'HSET', 'hash', 'field', 'value');

@@ -1,4 +1,4 @@
-/** Function libraries when every node has started anew. */
+/** Function libraries after a restart of all nodes, and under concurrent loads. */
 import { expect } from 'chai';
 import { families, metaKey } from '../../lib/storage/engine/keys.ts';
 import { SimRing } from './sim-ring.ts';
@@ -10,7 +10,7 @@ const library = (name: string): string =>
 const isRowOfNames = (key: Buffer): boolean => key.equals(metaKey('libraries'));
 
 for (const nodes of [1, 3]) {
-  describe(`the function libraries of ${nodes} nodes that were all killed`, () => {
+  describe(`function libraries after all ${nodes} node(s) crash`, () => {
     let ring: SimRing;
     beforeEach(async () => {
       ring = await new SimRing(49, { nodes }).found();
@@ -25,11 +25,11 @@ for (const nodes of [1, 3]) {
         damage?.(ring.at(node).disk);
       }
       await ring.startAll();
-      // What a start reads is no search.
+      // Let the startup scans finish, so that they are not mistaken for a library scan.
       await ring.time.advance(5000);
     }
 
-    /** Uses the libraries; answers whether any node has read through its keys for that. */
+    /** Uses the libraries and returns true if that made any node scan its keys. */
     async function isSearched(): Promise<boolean> {
       let cursors = 0;
       for (const { disk } of ring.machines) {
@@ -44,13 +44,13 @@ for (const nodes of [1, 3]) {
       return cursors > 0;
     }
 
-    it('are there without a search of all keys', async () => {
+    it('are found without scanning all keys', async () => {
       await restart();
       expect(await isSearched()).to.equal(false);
     });
 
     for (const damage of ['drop', 'flipBit'] as const) {
-      it(`are searched for once if no node has their names: ${damage}`, async () => {
+      it(`are recovered by a single scan if every node loses its library index: ${damage}`, async () => {
         await restart((disk) => disk[damage](isRowOfNames));
         expect(await isSearched()).to.equal(true);
         await restart();
@@ -60,19 +60,19 @@ for (const nodes of [1, 3]) {
   });
 }
 
-describe('libraries with the same function that are loaded at the same moment', () => {
+describe('concurrent loads of libraries that define the same function', () => {
   const loadAt = (ring: SimRing, node: number, name: string) => {
     const source = `#!lua name=${name}\nredis.register_function('f', function() return '${name}' end)`;
     return ring.begin(node, ring.session(node), 'FUNCTION', 'LOAD', source);
   };
 
-  it('take turns at one node, so the second one is refused', async () => {
+  it('rejects the second load when both go through one node', async () => {
     const ring = await new SimRing(50, { nodes: 3 }).found();
     const answers = await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 0, 'a')]));
     expect(answers).to.deep.equal(['b', '-ERR Function f already exists']);
   });
 
-  it('leave all nodes with the same function, if different ones have taken them', async () => {
+  it('resolves to the same function on all nodes when the loads go through different nodes', async () => {
     const ring = await new SimRing(50, { nodes: 3 }).found();
     await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 1, 'a')]));
     for (const node of ring.present) expect(await ring.run(node, 'FCALL', 'f', 0)).to.equal('a');

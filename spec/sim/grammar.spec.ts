@@ -1,4 +1,4 @@
-/** Every command on data in a ring of seven, where most keys have no owner in common. */
+/** Fuzzes all data commands on a seven-node ring, where most keys have no common owner. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
@@ -9,7 +9,7 @@ import { SimRing } from './sim-ring.ts';
 const nodes = 7;
 const numRuns = 40;
 
-/** Commands on several keys that the grammar leaves out. */
+/** Multi-key commands that the grammar does not generate. */
 const others = [
   ...['LCS s n', 'SORT u BY s* GET n*', 'SORT u STORE x', 'PFCOUNT p x y', 'PFMERGE y p x'],
   ...['BLPOP x y l 0.01', 'BZPOPMIN x y z 0.01', 'BLMOVE l x LEFT LEFT 0.01'],
@@ -21,7 +21,10 @@ const dialogue = fc
 
 const linesOf = (text: string): readonly string[] => text.trim().split(/\n\s*/);
 
-/** Errors count alike: which of two faults is found first depends on where a command runs. */
+/**
+ * Sends a command and normalizes errors, because which of two errors is detected first depends on
+ * where the command runs.
+ */
 async function ask(ring: SimRing, connection: SimConnection, line: string): Promise<unknown> {
   const words = splitInline(Buffer.from(line.replace(/^@/, ''))) ?? [];
   const answer = await ring.time.run(connection.send(...words));
@@ -35,10 +38,10 @@ async function filled(ring: SimRing, node: number): Promise<SimConnection> {
   return connection;
 }
 
-describe('requests out of the grammar, in a ring of seven', () => {
+describe('grammar-generated commands on a seven-node ring', () => {
   const node = fc.nat(nodes - 1);
 
-  it('are answered as by one node and leave the same, or are refused with -CROSSSLOT', async () => {
+  it('produce the same replies and data as on a single node, or fail with CROSSSLOT', async () => {
     const ring = await new SimRing(64, { nodes }).found();
     const single = await new SimRing(65, { nodes: 1 }).found();
     const holds = async (lines: readonly string[], at: number): Promise<void> => {
@@ -53,7 +56,7 @@ describe('requests out of the grammar, in a ring of seven', () => {
   });
 
   for (const goneCount of [0, 2, 4]) {
-    it(`end no node while ${goneCount} are down, also where contexts are tracked`, async () => {
+    it(`crash no node while ${goneCount} are down, with or without context tracking`, async () => {
       const ring = await new SimRing(66 + goneCount, { nodes }).found();
       await filled(ring, 0);
       const left = nodes - goneCount;

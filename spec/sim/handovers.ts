@@ -1,8 +1,9 @@
 /**
- * Copies that a node gives up because others have them (rule: synced before deleted): they must be
- * on the disks of those others, whatever happens to their power.
+ * Checks hinted handoff. A node may delete a hint only after its recipients have synced the data to
+ * disk, so that it survives a power failure (rule: synced before deleted).
  *
- *   I1   a hint goes once its target has it, or all owners of the key in a layout of the holder
+ *   I1   a hint is deleted only once its target has the data, or all owners of the key in one of
+ *        the holder's layouts do
  */
 import type { Record } from '../../lib/model/causal/record.ts';
 import type { Clients } from './clients.ts';
@@ -23,11 +24,11 @@ export function checkHandedOver(
   const target = layouts.nodeOf(targetOf(hint));
   if (!layouts.ownersOf(key).some((node) => node === target)) mark('hint of a former owner');
   if (target !== undefined && copies.areOn([target], key, record)) return;
-  // A later owner fills itself from those that own it now.
+  // One layout is enough, because future owners bootstrap from the current ones.
   const own = layouts.tableOf(holder)?.layouts ?? [];
   const isHanded = own.some((layout) => {
     return copies.areOn(layouts.ownersIn(layout, key).filter(isThere), key, record);
   });
   if (isHanded) return;
-  complain('I1', `${host} drops a hint of ${key}, which is not on the disks of its owners`);
+  complain('I1', `${host} deleted a hint for ${key} before its owners had synced the data`);
 }

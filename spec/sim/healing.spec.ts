@@ -1,4 +1,4 @@
-/** What a ring does by itself: copies become equal, the dead are forgotten, version vectors stay short. */
+/** Background maintenance: anti-entropy, tombstone purging and version vector pruning. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
@@ -18,7 +18,7 @@ async function deleteAll(ring: SimRing, node = 0): Promise<void> {
   for (const key of keys) expect(await ring.run(node, 'DEL', key)).to.equal(1);
 }
 
-/** Of every owner of every key, as DYN.EXPLAIN shows it. */
+/** True if DYN.EXPLAIN reports the same version on all owners of every key. */
 async function areEqual(ring: SimRing): Promise<boolean> {
   for (const key of keys) {
     const { owners } = (await ring.run(0, 'DYN.EXPLAIN', key)) as {
@@ -30,8 +30,8 @@ async function areEqual(ring: SimRing): Promise<boolean> {
   return true;
 }
 
-describe('a ring that nobody reads', () => {
-  it('makes a node equal that has missed everything, without hints', async () => {
+describe('background repair and cleanup', () => {
+  it('repairs a node that missed all writes, without hints or reads', async () => {
     const ring = await new SimRing(1, {
       nodes: 3,
       directives: { 'hint-quota-bytes': '0' },
@@ -44,14 +44,14 @@ describe('a ring that nobody reads', () => {
     await ring.run(1, 'SET', 'new', 'w');
     expect(await sumOf(ring, 'hints_pending')).to.equal(0);
     await ring.startAll();
-    await ring.until(() => areEqual(ring), 10_000, 'all owners hold the same');
+    await ring.until(() => areEqual(ring), 10_000, 'all replicas are equal');
     const sent = await sumOf(ring, 'sync_records_sent');
     expect(sent).to.be.within(41, 60);
     await ring.time.advance(120_000);
-    expect(await sumOf(ring, 'sync_records_sent'), 'at rest').to.equal(sent);
+    expect(await sumOf(ring, 'sync_records_sent'), 'after convergence').to.equal(sent);
   });
 
-  it('knows its hash trees at once after a clean stop, and reads for them after a kill', async () => {
+  it('reuses Merkle trees after a clean stop and rebuilds them after a crash', async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
     await setAll(ring);
     const rebuilding = async () => Number((await ring.info(2)).get('trees_rebuilding'));
@@ -62,22 +62,30 @@ describe('a ring that nobody reads', () => {
     await ring.run(2, 'SET', 'key1', 'w');
     ring.crash(2, 'process');
     void ring.start(2);
-    await ring.until(() => ring.at(2).isUp, 5000, 'it is up');
-    await ring.until(async () => (await rebuilding()) === 0, 5000, 'it has read everything');
+    await ring.until(() => ring.at(2).isUp, 5000, 'the node is up');
+    await ring.until(async () => (await rebuilding()) === 0, 5000, 'the Merkle trees are rebuilt');
     await ring.time.advance(70_000);
     expect(await sumOf(ring, 'sync_records_sent')).to.equal(0);
   });
 
-  it('keeps hash trees from when it is more than one node', async () => {
+  it('starts maintaining Merkle trees when a second node joins', async () => {
     const ring = await new SimRing(8, { nodes: 1, machines: 2 }).found();
     await setAll(ring);
     await ring.time.run(ring.join(1, [0]));
-    await ring.until(async () => (await sumOf(ring, 'records')) === 80, 20_000, 'both hold all');
-    await ring.until(async () => (await sumOf(ring, 'sync_exchanges')) > 0, 20_000, 'they compare');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 80,
+      20_000,
+      'both nodes hold all records',
+    );
+    await ring.until(
+      async () => (await sumOf(ring, 'sync_exchanges')) > 0,
+      20_000,
+      'anti-entropy has run',
+    );
     expect(await sumOf(ring, 'sync_records_sent')).to.equal(0);
   });
 
-  it('compares nothing because keys expire', async () => {
+  it('sends no anti-entropy records for keys that merely expire', async () => {
     const ring = await new SimRing(2, { nodes: 3, offsetsMs: [0, 40, -40] }).found();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
     await ring.time.advance(20_000);
@@ -87,28 +95,28 @@ describe('a ring that nobody reads', () => {
     expect(await sumOf(ring, 'sync_records_sent')).to.equal(sent);
   });
 
-  it('forgets what is deleted once every owner is there and holds the delete', async () => {
+  it('purges tombstones only once every owner is up and has the delete', async () => {
     const ring = await new SimRing(3, { nodes: 4 }).found();
     await setAll(ring);
     ring.crash(3, 'process');
     await ring.time.advance(1000);
     await deleteAll(ring);
     await ring.time.advance(120_000);
-    expect(await sumOf(ring, 'tombstones_reaped'), 'while one is away').to.equal(0);
+    expect(await sumOf(ring, 'tombstones_reaped'), 'while a member is down').to.equal(0);
     expect(await sumOf(ring, 'tombstones')).to.be.above(0);
     await ring.startAll();
     await ring.until(
       async () => (await sumOf(ring, 'records')) === 0,
       300_000,
-      'nothing is left of them',
+      'all records are purged',
     );
     expect(await sumOf(ring, 'tombstones')).to.equal(0);
     for (const node of ring.present) expect(await ring.run(node, 'KEYS', '*')).to.deep.equal([]);
     await ring.time.advance(65_000);
-    expect(await sumOf(ring, 'records'), 'and nobody brings them back').to.equal(0);
+    expect(await sumOf(ring, 'records'), 'purged records do not reappear').to.equal(0);
   });
 
-  it('forgets nothing while a node that leaves is away with what it still holds', async () => {
+  it('keeps tombstones while a leaving node that still holds data is unreachable', async () => {
     const ring = await new SimRing(8, { nodes: 4 }).found();
     const others = [0, 1, 2];
     await setAll(ring);
@@ -132,27 +140,43 @@ describe('a ring that nobody reads', () => {
     }
     await ring.time.advance(20_000);
     for (const node of others) expect(await ring.run(node, 'KEYS', '*')).to.deep.equal([]);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      300_000,
+      'all records are purged',
+    );
   });
 
-  it('forgets expired keys, though the clock of one owner is minutes behind', async () => {
+  it("purges expired keys even if one owner's clock is minutes behind", async () => {
     const ring = await new SimRing(4, { nodes: 3, offsetsMs: [0, -150_000, 0] }).found();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 140_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      140_000,
+      'all records are purged',
+    );
   });
 
-  it('forgets keys soon after they have expired, if they were written once', async () => {
+  it('purges expired keys without the grace period if they were written only once', async () => {
     const ring = await new SimRing(4, { nodes: 3 }).found();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
     await ring.run(0, 'SET', 'again', 'older', 'PX', 60_000);
     await ring.run(0, 'SET', 'again', 'v', 'PX', 3000);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 3, 15_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 3,
+      15_000,
+      'the keys written once are purged',
+    );
     await ring.time.advance(60_000);
     expect(await sumOf(ring, 'records')).to.equal(3);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 60_000, 'so is the last');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      60_000,
+      'the overwritten key is purged',
+    );
   });
 
-  it('brings nothing back from an old copy of a disk, and fills its node anew', async () => {
+  it('rebuilds a node restored from a stale backup without resurrecting deleted keys', async () => {
     const ring = await new SimRing(6, { nodes: 4 }).found();
     await setAll(ring);
     await ring.run(0, 'SET', 'kept', 'old');
@@ -160,7 +184,11 @@ describe('a ring that nobody reads', () => {
     const { disk, host } = ring.at(2);
     const backup = ring.clone(2);
     await deleteAll(ring);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 3, 300_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 3,
+      300_000,
+      'the deleted keys are purged',
+    );
     await ring.run(0, 'SET', 'kept', 'new');
     await ring.run(0, 'SET', 'more', 'new');
     await ring.time.advance(2000);
@@ -173,7 +201,7 @@ describe('a ring that nobody reads', () => {
       const pending = await sumOf(ring, 'transfer_partitions_pending');
       return pending === 0 && (await sumOf(ring, 'records')) === 6;
     };
-    await ring.until(isFilled, 60_000, 'it is filled anew');
+    await ring.until(isFilled, 60_000, 'the node is rebuilt');
     for (const node of ring.present) {
       expect(await ring.run(node, 'KEYS', '*')).to.have.members(['kept', 'more']);
       expect(await ring.run(node, 'GET', 'kept')).to.equal('new');
@@ -183,14 +211,18 @@ describe('a ring that nobody reads', () => {
     expect((await ring.info(2)).get('storage_state')).to.equal('degraded');
   });
 
-  it('fills a node with an old disk anew, however often that is killed before', async () => {
+  it('rebuilds a node with a stale disk even if it crashes repeatedly during startup', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     await ring.run(0, 'MSET', 'a', 1, 'b', 1);
     await ring.time.advance(2000);
     const { disk } = ring.at(2);
     const backup = ring.clone(2);
     await ring.run(0, 'DEL', 'a', 'b');
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      300_000,
+      'all records are purged',
+    );
     await ring.time.advance(100_000);
     ring.crash(2, 'process');
     disk.copyOf(backup.disk);
@@ -205,14 +237,18 @@ describe('a ring that nobody reads', () => {
     expect(await sumOf(ring, 'records')).to.equal(0);
   });
 
-  it('empties an old disk whose node has taken a layout, waited and restarted', async () => {
+  it('discards stale data even if the restored node first adopts a layout and restarts', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     await ring.run(0, 'MSET', 'a', 1, 'b', 1);
     await ring.time.advance(2000);
     const backup = ring.clone(2);
     expect(await ring.run(0, 'DYN.RING', 'WEIGHT', 'n1', 2)).to.equal('+OK');
     await ring.run(0, 'DEL', 'a', 'b');
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      300_000,
+      'all records are purged',
+    );
     await ring.time.advance(100_000);
     for (const node of [1, 2]) ring.crash(node, 'process');
     ring.at(2).disk.copyOf(backup.disk);
@@ -226,7 +262,7 @@ describe('a ring that nobody reads', () => {
     expect(await ring.run(2, 'MGET', 'a', 'b')).to.deep.equal([null, null]);
   });
 
-  it('keeps tombstones at the last member until that has merged its own hints', async () => {
+  it('keeps tombstones on the last remaining member until it has merged its own hints', async () => {
     const ring = await new SimRing(9, { nodes: 2, directives: { quorum: '2 1 1' } }).found();
     const keys = Array.from({ length: 1500 }, (_, at) => `key ${at}`);
     ring.crash(1, 'process');
@@ -241,10 +277,10 @@ describe('a ring that nobody reads', () => {
     expect((await ring.info(0)).get('tombstones')).to.equal('0');
   });
 
-  it('brings nothing back from an old disk through a member that does not remember it', async () => {
+  it('does not resurrect keys from a stale disk through a freshly restarted peer', async () => {
     const ring = await new SimRing(9, { nodes: 4 }).found();
     const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
-    // The copy holds records of its own, and hints for that member.
+    // The backup will hold both the node's own records and hints for n2.
     ring.crash(1, 'process');
     await ring.time.advance(2000);
     for (const key of keys) await ring.run(0, 'SET', key, 'old');
@@ -252,7 +288,11 @@ describe('a ring that nobody reads', () => {
     const backup = ring.clone(2);
     await ring.startAll();
     await ring.run(0, 'DEL', ...keys);
-    await ring.until(async () => (await sumOf(ring, 'records')) === 0, 300_000, 'they are gone');
+    await ring.until(
+      async () => (await sumOf(ring, 'records')) === 0,
+      300_000,
+      'all records are purged',
+    );
     await ring.time.advance(100_000);
     ring.crash(2, 'process');
     ring.at(2).disk.copyOf(backup.disk);
@@ -264,7 +304,7 @@ describe('a ring that nobody reads', () => {
     expect(await sumOf(ring, 'records')).to.equal(0);
   });
 
-  it('forgets actors that are gone from long version vectors', async () => {
+  it('prunes retired actors from long version vectors', async () => {
     const ring = await new SimRing(5, { nodes: 3 }).found();
     const actors = async (): Promise<number> => {
       const context = String(await ring.run(0, 'DYN.CONTEXT', 'GET', 'cart'));
@@ -294,7 +334,7 @@ describe('a ring that nobody reads', () => {
     'a tracked SET in a transaction': () => [['MULTI'], ['SET', 'cart', 'bread'], ['EXEC']],
   };
   for (const [how, requestsWith] of Object.entries(withContext)) {
-    it(`takes them out of the older context of ${how}, so that owners stay equal`, async () => {
+    it(`strips pruned actors from the stale context of ${how}, so that replicas stay equal`, async () => {
       const ring = await new SimRing(5, { nodes: 3, directives: { partitions: '8' } }).found();
       const session = ring.session(0);
       const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
@@ -315,7 +355,7 @@ describe('a ring that nobody reads', () => {
     });
   }
 
-  it('forgets them while clients go on writing the key through every node', async () => {
+  it('prunes retired actors while clients keep writing the key through every node', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     const actors = async (): Promise<number> => {
       const context = String(await ring.run(0, 'DYN.CONTEXT', 'GET', 'busy'));

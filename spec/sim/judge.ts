@@ -1,15 +1,15 @@
 /**
- * Judges every answer by what is on the disks at that moment:
+ * Checks each reply against the contents of the disks at the moment it arrives:
  *
  *   I1     an acknowledged write is on W nodes
- *   I15    nothing of a refused operation is stored; what is read was written by somebody
- *   I16    a value is not shown any more once its time is over
- *   I22    every request succeeds if nothing is wrong with the ring
- *   I26    what is read is the whole of a value that was written, whatever the disks do
- *   reads  R nodes that are owners or hold a hint could have taken part in what a read answers
- *   WAIT   no more nodes are counted than hold every write of the connection
- *   watch  no two exchanges begin from the same value, in a healthy ring
- *   scan   what was there throughout is in every complete scan, and nothing is in it twice
+ *   I15    a refused operation stores nothing, and every value read was written by a client
+ *   I16    an expired value is never returned
+ *   I22    every request succeeds in a healthy ring
+ *   I26    a read returns a complete value that was written, even under disk faults
+ *   reads  at least R owners or hint holders were reachable during a successful read
+ *   WAIT   the count never exceeds the replicas that hold all of the connection's writes
+ *   watch  in a healthy ring, no two compare-and-set operations replace the same value
+ *   scan   a complete scan returns every key that existed throughout, and no key twice
  */
 import { covered } from '../../lib/model/causal/version-vector.ts';
 import { operationsIn } from './dots.ts';
@@ -20,13 +20,13 @@ import { isError, shown, writtenBy } from './requests.ts';
 import { isHarmless } from './ring-changes.ts';
 import type { History, Referee, Running } from './running.ts';
 
-/** Answers that a healthy ring gives too; the clocks of some plans are seconds apart. */
+/** Errors that are legitimate in a healthy ring. Some plans skew the clocks by seconds. */
 const healthyErrors =
   /^-(UNCERTAIN .* then: )?(ERR value is not|ERR no such key|TOOMANYSIBLINGS|\w+ the clock of)/;
 
-/** A node that has taken the ring is known to be up. */
+/** Time allowed for peers to see a newly joined node as up. */
 const servesWithinMs = 600;
-/** The slowest disk has written by then what was handed to it. */
+/** Time within which even the slowest disk completes a write. */
 const diskPatienceMs = 5000;
 
 export class Judge {
@@ -37,7 +37,7 @@ export class Judge {
   readonly #w: number;
   readonly #hasClockFaults: boolean;
   readonly #hasSlowDisks: boolean;
-  /** By key: values from which an acknowledged exchange began. */
+  /** For each key, the values that an acknowledged compare-and-set has replaced. */
   readonly #exchanged = new Map<string, Set<unknown>>();
 
   constructor(referee: Referee, history: History, plan: Plan) {
@@ -61,8 +61,9 @@ export class Judge {
   }
 
   /**
-   * `seen`: what it began from. Under TRACK a batch runs where it is sent, and what two of them
-   * write from one value stays as siblings.
+   * Checks that no earlier compare-and-set replaced the same value, `seen`. Connections that track
+   * contexts are exempt: their transactions run on the receiving node, and conflicts become
+   * siblings.
    */
   judgeExchange({ operation, r, w, tracks }: Running, seen: unknown): void {
     if (tracks) return;
@@ -75,7 +76,10 @@ export class Judge {
       values.has(seen) &&
       this.#history.changesOf(key).every(({ w: other }) => 2 * other > n)
     ) {
-      this.#referee.complain('watch', `#${id} is the second to replace ${shown(seen)} of ${key}`);
+      this.#referee.complain(
+        'watch',
+        `#${id} is the second operation to replace ${shown(seen)} in ${key}`,
+      );
     }
     values.add(seen);
     this.#exchanged.set(key, values);
@@ -84,32 +88,35 @@ export class Judge {
   #judgeError({ operation, hindered }: Running, reply: string): void {
     const { id, kind } = operation;
     if (this.#isHealthy && !hindered && !healthyErrors.test(reply) && !this.#isNew(reply)) {
-      this.#referee.complain('I22', `#${id} ${kind} fails in a healthy ring: ${reply}`);
+      this.#referee.complain('I22', `#${id} ${kind} failed in a healthy ring: ${reply}`);
     }
     if (reply.startsWith('-BADCONTEXT')) this.#referee.complain('I9', `#${id}: ${reply}`);
   }
 
-  /** New members take a moment to serve, some quorums need them, and some plans hardly wait. */
+  /**
+   * True for an availability error just after a join. New members take a moment to start serving,
+   * some quorums depend on them, and some plans use very short timeouts.
+   */
   #isNew(reply: string): boolean {
     const { layouts, ring } = this.#referee;
     const isLate = /^-(UNAVAILABLE|CLUSTERDOWN|UNCERTAIN)/.test(reply);
     return isLate && ring.time.nowMs - layouts.grewAtMs < servesWithinMs;
   }
 
-  /** Nothing of it may be anywhere; whether it comes later, the ledger watches. */
+  /** Checks that a refused operation has stored nothing so far. The ledger catches later writes. */
   #judgeRefusal(running: Running): void {
     const { operation } = running;
     const { ledger, complain } = this.#referee;
     for (const key of writtenBy(operation)) {
       const [write] = ledger.historyOf(key).of(operation.id);
       if (write !== undefined) {
-        complain('I15', `#${operation.id} was refused, and wrote '${write.text}' to ${key}`);
+        complain('I15', `#${operation.id} was refused but wrote '${write.text}' to ${key}`);
       }
     }
     if (operation.kind === 'rename' || operation.kind === 'copy') this.#judgeNoCopy(running);
   }
 
-  /** A refused RENAME has put nothing into its target. */
+  /** Checks that a refused RENAME or COPY did not write its destination. */
   #judgeNoCopy(running: Running): void {
     const { key, other, id } = running.operation;
     const { ledger, complain } = this.#referee;
@@ -121,7 +128,7 @@ export class Judge {
       return foundAtMs > running.begunAtMs && text !== '' && this.#wasIn(key, text);
     });
     if (copy !== undefined) {
-      complain('I15', `#${id} was refused, and put '${copy.text}' into ${other}`);
+      complain('I15', `#${id} was refused but wrote '${copy.text}' to ${other}`);
     }
   }
 
@@ -173,7 +180,10 @@ export class Judge {
     for (const operation of values.flatMap(operationsIn)) {
       const state = this.#history.stateOf(operation);
       if (state === undefined || state === 'refused') {
-        complain('I15', `#${id} read what #${operation} wrote, which is ${state ?? 'unknown'}`);
+        complain(
+          'I15',
+          `#${id} read the value of operation #${operation}, which is ${state ?? 'unknown'}`,
+        );
       }
     }
     const hinted = new Set([...running.hinted, ...copies.hintHolders(key)]);
@@ -186,20 +196,29 @@ export class Judge {
     }
   }
 
-  /** Times by the clock of any node; one that was put wrong or right lately proves nothing. */
+  /**
+   * Checks that a returned value was written and has not expired, allowing for clock skew. Expiry
+   * is not checked in runs with clock faults.
+   */
   #judgeShown({ operation, begunAtMs, robbed }: Running, reply: unknown): void {
     const { ledger, ring, complain } = this.#referee;
     if (typeof reply !== 'string') return;
     const writes = ledger.historyOf(operation.key).writes.filter(({ text }) => text === reply);
     if (writes.length === 0 && robbed.size === 0) {
-      complain('I26', `#${operation.id} shows ${shown(reply)} of ${operation.key}, never written`);
+      complain(
+        'I26',
+        `#${operation.id} read ${shown(reply)} from ${operation.key}, which was never written`,
+      );
     }
     if (this.#hasClockFaults) return;
     const { nowMs, wallMs } = ring.time;
     const overMs = wallMs - (nowMs - begunAtMs) - ring.clockErrorMs;
     const isOver = writes.every(({ expireAtMs }) => expireAtMs > 0 && expireAtMs < overMs);
     if (writes.length > 0 && isOver) {
-      complain('I16', `#${operation.id} shows ${shown(reply)} of ${operation.key}, which is over`);
+      complain(
+        'I16',
+        `#${operation.id} read the expired value ${shown(reply)} from ${operation.key}`,
+      );
     }
   }
 
@@ -207,7 +226,7 @@ export class Judge {
     const { id } = running.operation;
     const { ledger, copies, transitions, complain, mark } = this.#referee;
     const writes = ledger.historyOf(key).of(id);
-    if (writes.some(({ madeInHint }) => madeInHint)) mark('acknowledged with a dot of a fallback');
+    if (writes.some(({ madeInHint }) => madeInHint)) mark('write coordinated by a fallback');
     if (this.#history.isFlushed(writes)) return;
     if (writes.length === 0 && isOverlaid(ledger, this.#history, id, key)) {
       mark('acknowledged as replaced within one write');
@@ -227,18 +246,19 @@ export class Judge {
   }
 
   /**
-   * What has seen the write and replaced it may be on W disks before the write itself is on any. The
-   * disk of its coordinator shows it in the end, unless the process ends before.
+   * Defers the check of an acknowledged write that is on no disk yet. A superseding write may reach
+   * W disks first, but the original must eventually reach its coordinator's disk unless the process
+   * exits.
    */
   #judgeUnseen(id: number, key: string): void {
     const { ring, ledger, complain, mark } = this.#referee;
     const livesOf = (): number => ring.machines.reduce((sum, { lives }) => sum + lives, 0);
     const lives = livesOf();
-    mark('acknowledged as replaced, before any disk shows it');
+    mark('acknowledged write superseded before reaching a disk');
     ring.time.timers().after(diskPatienceMs, () => {
       if (ledger.historyOf(key).of(id).length > 0 || livesOf() !== lives) return;
       if (isOverlaid(ledger, this.#history, id, key)) return;
-      complain('I1', `#${id} was acknowledged, and no disk has ever shown it in ${key}`);
+      complain('I1', `#${id} on ${key} was acknowledged but never reached a disk`);
     });
   }
 
@@ -249,13 +269,15 @@ export class Judge {
     if (context.length === 0) return;
     const aware = new Set([...copies.aware(key, context), ...running.robbed]).size;
     const w = Math.min(running.w, running.n);
-    if (aware < w) complain('I1', `#${id}, a delete, was acknowledged by ${aware} of ${w} nodes`);
+    if (aware < w)
+      complain('I1', `delete #${id} was acknowledged while on only ${aware} of ${w} nodes`);
   }
 
   #judgeWait({ operation, connection }: Running, count: number): void {
     const { ledger, copies, complain, layouts } = this.#referee;
     const { mostN } = layouts;
-    if (count > mostN - 1) complain('WAIT', `#${operation.id} counts ${count} of ${mostN}`);
+    if (count > mostN - 1)
+      complain('WAIT', `#${operation.id} reported ${count} other replicas with N = ${mostN}`);
     if (this.#history.anyRobbed || this.#history.anyFlush) return;
     for (const key of ledger.keys.keys()) {
       const history = ledger.historyOf(key);
@@ -270,7 +292,10 @@ export class Judge {
         const most = Math.max(0, ...held);
         if (held.length > 0 && most < count + 1) {
           const written = `#${change.operation.id} on ${key}`;
-          complain('WAIT', `#${operation.id} counts ${count}, and ${written} is on ${most} nodes`);
+          complain(
+            'WAIT',
+            `#${operation.id} reported ${count} other replicas, but ${written} is on ${most} nodes`,
+          );
         }
       }
     }
@@ -281,17 +306,18 @@ export class Judge {
     const { id } = operation;
     const names = new Set(found);
     mark('complete scan');
-    if (names.size < found.length) complain('scan', `#${id} shows a key twice: ${found.join(' ')}`);
+    if (names.size < found.length)
+      complain('scan', `#${id} returned a key twice: ${found.join(' ')}`);
     for (const key of this.#history.anyFlush ? [] : this.#history.coldKeys) {
       if (names.has(key)) continue;
       const owners = layouts.ownersOf(key).filter((node) => copies.isHeldBy(node, key));
       if (owners.length >= this.#w)
-        complain('scan', `#${id} misses ${key}, on ${owners.length} owners`);
+        complain('scan', `#${id} missed ${key}, which is on ${owners.length} owners`);
     }
     for (const key of names) {
       const isKnown = this.#history.coldKeys.includes(key);
       if (!isKnown && this.#history.changesOf(key).length === 0) {
-        complain('I15', `#${id} shows ${key}, which nobody wrote`);
+        complain('I15', `#${id} returned ${key}, which was never written`);
       }
     }
   }

@@ -1,4 +1,4 @@
-/** The kinds of runs that a campaign may be limited to, and what a seed means in each. */
+/** The kinds of simulation that a campaign can be limited to, and how each one runs a seed. */
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
@@ -15,7 +15,7 @@ import { type SizeName, sizeOf, sizes } from './sizes.ts';
 import { simulateTransfers } from './transfers.ts';
 
 type LinearKind = 'linear' | `linear-${Trouble}`;
-/** Runs with plans of their own, in which each seed is another one. */
+/** Workloads that generate their own scenario from any seed. */
 const errands = {
   amnesia: simulateAmnesia,
   bootstrap: simulateBootstrap,

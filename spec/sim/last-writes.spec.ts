@@ -1,10 +1,10 @@
-/** A first owner that is killed in the moment in which it logs a write. */
+/** A coordinator that crashes while it appends a write to its commit log. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
 
-describe('a write that its first owner is logging when it is killed', () => {
-  it('is known to the next owner, so that the next LMOVE goes on behind it', async () => {
+describe('a write whose coordinator crashes while logging it', () => {
+  it('reaches the next coordinator, so that a second LMOVE moves the next item', async () => {
     const ring = await new SimRing(49, { nodes: 3 }).found();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{q}wait')) as readonly string[];
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
@@ -15,7 +15,7 @@ describe('a write that its first owner is logging when it is killed', () => {
     disk.batch = (changes, sync) => {
       if (!changes.some(({ key }) => key.includes('{q}active'))) return batch(changes, sync);
       disk.batch = batch;
-      // Nothing else of the process runs between the write and its end.
+      // Pause the process so that nothing else runs between the disk write and the crash.
       ring.pause(first);
       return batch(changes, sync);
     };

@@ -1,10 +1,10 @@
 /**
- * Which layouts the nodes of a ring have adopted, read off their disks whenever one is written.
+ * Tracks the layouts that nodes adopt by observing their disk writes, and checks:
  *
- *   I7    each partition has N owners, or all members if they are fewer, no two of them the same
- *   I12   a version number has one content, at all nodes, for ever
+ *   I7    each partition has N distinct owners, or all members if there are fewer than N
+ *   I12   a layout version has the same content on all nodes at all times
  *
- * It knows whose each partition is at any moment, so that the other judges need not ask the nodes.
+ * Other checkers use it to look up the current owners of a key without querying the nodes.
  */
 import { mapKey } from '../../lib/base/bytes.ts';
 import { decodeState } from '../../lib/cluster/membership/ballot-messages.ts';
@@ -34,30 +34,33 @@ interface Adopted {
 export interface LayoutsOptions {
   complain(invariant: string, text: string): void;
   mark(name: string): void;
-  /** A table says for the first time that it is read from. */
+  /** Called when the first node switches its reads to this layout. */
   isRead(layout: Layout): void;
 }
 
-/** A node goes by a table only once that is synced; a disk without faults takes at most so long. */
+/** Maximum sync time of a healthy disk. A node uses a layout only after syncing it. */
 const syncedWithinMs = 10;
 
 export class Layouts {
   readonly #ring: SimRing;
   readonly #options: LayoutsOptions;
-  /** By version. */
+  /** Every layout adopted so far, by version. */
   readonly #adopted = new Map<number, Adopted>();
   readonly #tables = new WeakMap<Buffer, Generation>();
   readonly #ids = new WeakMap<Buffer, string>();
-  /** By host: a node goes by no layout before this one once it begins to write so. */
+  /**
+   * The oldest layout version that each host still uses, updated as soon as it starts the disk
+   * write.
+   */
   readonly #oldest = new Map<string, number>();
-  /** By host and version: when the disk was first handed a table with it. */
+  /** When each layout was first submitted to each disk, keyed by host and version. */
   readonly #handedAtMs = new Map<string, number>();
   #settled: Layout | undefined;
-  /** The newest that anybody has read from. */
+  /** The highest layout version that any node has used for reads. */
   #read = 0;
-  /** When a member first adopted the latest of those that have more members. */
+  /** When the most recent layout that added members was first adopted. */
   grewAtMs = Number.NEGATIVE_INFINITY;
-  /** The highest n of all layouts that ever were. */
+  /** The highest replication factor of any layout so far. */
   mostN = 1;
 
   constructor(ring: SimRing, options: LayoutsOptions) {
@@ -65,7 +68,7 @@ export class Layouts {
     this.#options = options;
   }
 
-  /** A node of this ring, or a copy of one, is about to write. */
+  /** Inspects a batch that a member, or a clone of one, is about to write. */
   note(host: string, changes: readonly RowChange[]): void {
     for (const { key, row } of changes) {
       if (row === undefined || key[0] !== families.meta) continue;
@@ -74,7 +77,7 @@ export class Layouts {
       if (!ringRows.includes(name)) continue;
       const { layouts, reading } = tableIn(row);
       const isNew = !this.#adopted.has(layouts.at(-1)?.version ?? 0);
-      if (isNew && layouts.length > 2) this.#options.mark('a change was given up');
+      if (isNew && layouts.length > 2) this.#options.mark('layout change superseded');
       for (const layout of layouts) {
         this.#adopt(host, layout);
         const at = `${host} ${layout.version}`;
@@ -88,12 +91,12 @@ export class Layouts {
     }
   }
 
-  /** The newest layout of all. */
+  /** The newest layout that any node has adopted. */
   get newest(): Layout | undefined {
     return this.#adopted.get(Math.max(0, ...this.#adopted.keys()))?.layout;
   }
 
-  /** The newest of all, and what was the newest at any time in the last so many ms. */
+  /** Returns every layout that was the newest at some point in the last `ms` milliseconds. */
   newestWithin(ms: number): readonly Layout[] {
     const sinceMs = this.#ring.time.nowMs - ms;
     const all = [...this.#adopted.values()].sort((a, b) => b.layout.version - a.layout.version);
@@ -101,12 +104,12 @@ export class Layouts {
     return all.slice(0, known < 0 ? all.length : known + 1).map(({ layout }) => layout);
   }
 
-  /** Some node has two layouts. */
+  /** True while any node uses more than one layout. */
   get isChanging(): boolean {
     return this.#tablesNow().some(({ layouts }) => layouts.length > 1);
   }
 
-  /** What each goes by, by host, while some node has two layouts. */
+  /** The layouts in effect on each host, or undefined if no layout change is in progress. */
   get tables(): ReadonlyMap<string, readonly Layout[]> | undefined {
     if (this.#settled !== undefined || !this.isChanging) return undefined;
     return new Map(
@@ -121,18 +124,18 @@ export class Layouts {
     );
   }
 
-  /** When the first node was about to adopt it. */
+  /** Returns when the first node began to store this layout version. */
   adoptedAtMs(version: number): number {
     return this.#adopted.get(version)?.atMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** The lowest n of the layouts in use. */
+  /** The lowest replication factor among the layouts in use. */
   get leastN(): number {
     if (this.#settled !== undefined) return this.#settled.n;
     return Math.min(...this.#tablesNow().flatMap(({ layouts }) => layouts.map(({ n }) => n)));
   }
 
-  /** The owners of the key in all layouts that any node uses. */
+  /** Returns the owners of the key in all layouts that any node uses. */
   ownersOf(key: string): readonly number[] {
     const nodes = new Set<number>();
     for (const layout of this.inUse) {
@@ -147,8 +150,8 @@ export class Layouts {
   }
 
   /**
-   * Whether it is any of the node's business, in a layout that it uses itself. The next one it uses
-   * once that is synced: the same batch may drop what it fills anew afterwards.
+   * True if the node owns the key in a layout that it uses. A new layout counts only once it is
+   * synced, because the batch that stores it may delete records that the node will bootstrap again.
    */
   isOwner(node: number, key: string): boolean {
     const layouts = this.#settled ? [this.#settled] : (this.tableOf(node)?.layouts ?? []);
@@ -156,12 +159,14 @@ export class Layouts {
     return used.some((layout) => this.ownersIn(layout, key).includes(node));
   }
 
-  /** Whether any layout that was ever adopted is so. */
+  /** True if any layout adopted so far satisfies the predicate. */
   wasEver(holds: (layout: Layout) => boolean): boolean {
     return [...this.#adopted.values()].some(({ layout }) => holds(layout));
   }
 
-  /** All nodes say that they go by the newest alone, whatever is left on a disk. */
+  /**
+   * Called once all nodes report using only the newest layout. Older ones on disk are then ignored.
+   */
   settle(): void {
     this.#settled = this.newest;
   }
@@ -171,7 +176,7 @@ export class Layouts {
     return row && remembered(this.#ids, row, idIn);
   }
 
-  /** What the node has on its disk. */
+  /** Returns the newest layout table on the node's disk. */
   tableOf(node: number): Generation | undefined {
     const { rows } = this.#ring.at(node).disk;
     let newest: Generation | undefined;
@@ -183,7 +188,7 @@ export class Layouts {
     return newest;
   }
 
-  /** Of all nodes, each once. */
+  /** The distinct layouts that any node uses. */
   get inUse(): readonly Layout[] {
     if (this.#settled !== undefined) return [this.#settled];
     const layouts = this.#tablesNow().flatMap((table) => table.layouts);
@@ -220,7 +225,7 @@ export class Layouts {
     const known = this.#adopted.get(layout.version);
     if (known === undefined) this.#first(host, layout, bytes);
     else if (!known.bytes.equals(bytes)) {
-      const text = `${host} adopts another layout ${layout.version} than ${known.by}`;
+      const text = `${host} adopted a layout ${layout.version} that differs from the one on ${known.by}`;
       this.#options.complain('I12', text);
     }
   }
@@ -249,7 +254,7 @@ export class Layouts {
   }
 }
 
-/** A row is never changed in place. */
+/** Caches a decoded row by buffer identity, which is safe because rows are immutable. */
 function remembered<T>(known: WeakMap<Buffer, T>, row: Buffer, read: (row: Buffer) => T): T {
   const value = known.get(row) ?? read(row);
   known.set(row, value);

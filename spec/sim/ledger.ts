@@ -1,15 +1,15 @@
 /**
- * Watches every disk of the ring while it runs, and complains at once:
+ * Observes every batch written to any disk of the ring and reports violations immediately:
  *
- *   I2   a sibling leaves a row only because of an issued write that has seen it, or with all of a
- *        row that the node owns no more and every owner has on its disk
- *   I3   one request makes one write
- *   I10  a dot names one content, everywhere and for ever
- *   I11  an actor writes only where every earlier write of its to the key is remembered
- *   I15  nothing of a refused operation, or of none, is ever stored
- *   I18  a counter never counts more than was asked for
- *   I21  nothing is written between a failed batch and the next opening
- *   I25  the stamps of a node increase over its whole life
+ *   I2   a sibling is removed only by a causally later write, or together with a whole row that
+ *        the node no longer owns and that every owner has on disk
+ *   I3   one request produces one write
+ *   I10  a dot identifies the same content on all nodes at all times
+ *   I11  an actor writes a key only on a node that knows all its earlier writes to that key
+ *   I15  every stored value comes from a client operation that was not refused
+ *   I18  a counter never exceeds the number of increments sent
+ *   I21  nothing is written after a failed batch until the storage is reopened
+ *   I25  a node's timestamps always increase, even across restarts
  */
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
 import {
@@ -34,13 +34,13 @@ import { readStored, type StoredRecord } from '../../lib/storage/records/stored-
 import { contentOf, dotName, KeyHistory, type KnownWrite } from './dots.ts';
 import type { SimStorage } from './sim-storage.ts';
 
-/** What the ledger asks of the clients: how an operation stands, and what it may supersede. */
+/** The ledger's view of client operations: their state and the versions that they may supersede. */
 export interface Issued {
-  /** undefined: no such operation has begun. */
+  /** Returns undefined if no such operation has started. */
   stateOf(operation: number): 'open' | 'acknowledged' | 'refused' | 'uncertain' | undefined;
-  /** Its context, if the operation is a DYN.PUT. */
+  /** Returns the causal context if the operation is a DYN.PUT. */
   contextOf(operation: number): VersionVector | undefined;
-  /** Operations that may make only one write. */
+  /** True if the operation must produce at most one write. */
   writesOnce(operation: number): boolean;
   incrementsBegun(key: string): number;
 }
@@ -52,38 +52,38 @@ const flushName = mapKey(metaKey(flushMetaName));
 export interface WatchedMachine {
   readonly host: string;
   readonly disk: SimStorage;
-  /** It is no part of the ring any more. */
+  /** True once the machine is no longer part of the ring. */
   isOut?(): boolean;
 }
 
 interface Watched {
   readonly node: string;
   readonly disk: SimStorage;
-  /** How often its disk had been opened when it was last looked at. */
+  /** The disk's open count at the last observed batch, used to detect a reopen. */
   openings: number;
   /**
-   * The ceiling that lay on the disk when it was opened: of stamps up to it, what the disk has lost
-   * may come back from others.
+   * The timestamp ceiling on the disk when it was opened. The node's own writes up to this
+   * timestamp may have been lost locally and later restored by peers.
    */
   floor: Stamp;
   lastStamp: Stamp;
-  /** The same before the batch that is being looked at. */
+  /** The value of `lastTimestamp` before the current batch. */
   stampBefore: Stamp;
 }
 
 export interface LedgerOptions {
   readonly siblingLimit: number;
   nowMs(): number;
-  /** Whether a node may drop all that it holds of a key. */
+  /** True if the node may delete its whole record of the key. */
   mayDrop(host: string, key: string, record: Record): boolean;
-  /** A node drops a hint: another one must have it. */
+  /** Called when a node deletes a hint, whose data must by then be on another node. */
   handedOver(host: string, hint: string, record: Record): void;
-  /** A node has no use any more for these entries of a version vector. */
+  /** Called when a node prunes entries from a version vector. */
   pruned(host: string, key: string, gone: VersionVector): void;
-  /** A node is about to hold a value that it did not have. */
+  /** Called when a node is about to store a sibling that it has not seen before. */
   appears(where: string, history: KeyHistory, sibling: Sibling): void;
   complain(invariant: string, text: string): void;
-  /** A rare state was reached. */
+  /** Records that the run reached a rare state, for coverage. */
   mark(name: string): void;
 }
 
@@ -92,19 +92,19 @@ export class Ledger {
   readonly #crc32: (bytes: Uint8Array, seed?: number) => number;
   readonly #complain: (invariant: string, text: string) => void;
   readonly #options: LedgerOptions;
-  /** By the key that clients name. */
+  /** The write history of each client key. */
   readonly keys = new Map<string, KeyHistory>();
   readonly #names = new Map<string, string>();
-  /** By the name of a record: those of the hints for it that any disk has been handed. */
+  /** Maps a record's row name to the names of all hint rows ever written for it. */
   readonly #hints = new Map<string, Set<string>>();
   /**
-   * Hosts whose disks were given an old backup. No other node can tell them which stamps they
-   * have issued since, and they may give up all that came with it, to fill themselves anew.
+   * Hosts restored from a stale backup. They cannot learn which timestamps they issued after the
+   * backup, and they may discard all restored data in order to rebuild.
    */
   readonly restored = new Set<string>();
-  /** Hosts of which a copy has run: members that have heard that take them for old backups. */
+  /** Hosts that have been cloned. Peers that talked to the clone treat them as stale backups. */
   readonly copied = new Set<string>();
-  /** The highest flush stamp that any disk has been handed. */
+  /** The highest flush timestamp submitted to any disk. */
   flushedUpTo: Stamp = 0;
 
   constructor(
@@ -125,11 +125,11 @@ export class Ledger {
     const watched = { node: host, disk, openings: 0, floor: 0, lastStamp: 0, stampBefore: 0 };
     disk.onBatch = (changes) => {
       if (isOut?.() === true) return;
-      if (disk.isMisframed) this.#complain('I21', `${host} writes on after a failed batch`);
+      if (disk.isMisframed) this.#complain('I21', `${host} kept writing after a failed batch`);
       heard(changes);
       if (watched.openings !== disk.openings) {
         watched.openings = disk.openings;
-        // Its disk may have lost the last ceiling.
+        // The disk may have lost the most recent ceiling.
         watched.floor = Math.max(this.#ceilingOf(disk), watched.lastStamp);
       }
       this.#batch(watched, changes);
@@ -155,12 +155,12 @@ export class Ledger {
     return history;
   }
 
-  /** Where the record of a key lies; undefined: no disk has been handed any. */
+  /** Returns the row name of a key's record, or undefined if the key was never written. */
   dataNameOf(key: string): string | undefined {
     return this.#names.get(key);
   }
 
-  /** Where hints of a record may lie. */
+  /** Returns the row names under which hints for a record may be stored. */
   hintNamesOf(dataName: string): ReadonlySet<string> {
     return this.#hints.get(dataName) ?? none;
   }
@@ -169,7 +169,7 @@ export class Ledger {
     return [...this.#hints.values()].flatMap((names) => [...names]);
   }
 
-  /** The record in a row, if the row is sound. */
+  /** Decodes a row. Returns undefined if it is missing or corrupt. */
   decode(name: string, row: Buffer | undefined): StoredRecord | undefined {
     if (row === undefined || !isSound(fromMapKey(name), row, this.#crc32)) return undefined;
     return readStored(row);
@@ -177,7 +177,7 @@ export class Ledger {
 
   #batch(watched: Watched, changes: readonly RowChange[]): void {
     const newer = new Map<string, Buffer | undefined>();
-    // A transaction may write a key twice, and another one in between.
+    // Timestamps may be out of order within a batch: a transaction can write A, B and A again.
     watched.stampBefore = watched.lastStamp;
     for (const { key, row } of changes) {
       const family = key[0];
@@ -228,13 +228,14 @@ export class Ledger {
       if (known !== undefined && known.content !== contentOf(sibling)) {
         this.#complain(
           'I10',
-          `${where}: ${dotName(sibling.dot)} is ${known.content}, and ${contentOf(sibling)}`,
+          `${where}: ${dotName(sibling.dot)} identifies both ${known.content} and ` +
+            `${contentOf(sibling)}`,
         );
       }
       const write =
         known ?? this.#discover(where, key, history.add(sibling, this.#options.nowMs()));
-      // What it wrote before its disk was opened, and the disk has lost, comes back from others: then
-      // they have been seen to hold it.
+      // A write from before the last reopen may have been lost here and restored by a peer. It is
+      // then already known from that peer's disk, and is not a new local write.
       const isMine =
         after?.mine.actors.includes(sibling.dot.actor) === true &&
         (known === undefined || sibling.dot.stamp > watched.floor);
@@ -261,23 +262,29 @@ export class Ledger {
       const write = history.find(dot);
       if (write === undefined || write.order <= this.flushedUpTo) continue;
       if (history.explains(write, next.vv)) continue;
-      this.#complain('I2', `${where}: ${dotName(dot)} '${write.text}' went, superseded by nobody`);
+      this.#complain(
+        'I2',
+        `${where}: ${dotName(dot)} '${write.text}' was removed without being superseded`,
+      );
     }
   }
 
-  /** A write is seen for the first time, wherever that is. */
+  /** Checks a write when it first appears on any disk. */
   #discover(where: string, key: string, write: KnownWrite): KnownWrite {
     for (const operation of write.operations) {
       const state = this.#issued.stateOf(operation);
       if (state === undefined || state === 'refused') {
-        this.#complain('I15', `${where}: '${write.text}' of ${state ?? 'no'} operation`);
+        this.#complain(
+          'I15',
+          `${where}: '${write.text}' was written by ${state ?? 'no'} operation`,
+        );
       }
     }
-    // An expiry keeps the order of the value, which another node may have given to its stamp.
+    // A TTL change keeps the value's order, which may equal its own timestamp from another node.
     const isNew = write.order === write.dot.stamp && write.expireAtMs === 0;
     const last = write.operations.at(-1);
     if (new Set(write.operations).size < write.operations.length) {
-      this.#complain('I3', `${where}: '${write.text}' has one operation twice`);
+      this.#complain('I3', `${where}: '${write.text}' contains the same operation twice`);
     }
     if (last !== undefined && isNew) {
       if (write.operations.length === 1) write.claims = this.#issued.contextOf(last);
@@ -291,12 +298,15 @@ export class Ledger {
       }
     }
     if (key.startsWith('counter') && Number(write.text) > this.#issued.incrementsBegun(key)) {
-      this.#complain('I18', `${where}: counts ${write.text}, more than was asked for`);
+      this.#complain(
+        'I18',
+        `${where}: counter value ${write.text} exceeds the number of increments sent`,
+      );
     }
     return write;
   }
 
-  /** I14: the coordinator of a write keeps to the limit; merging never refuses. */
+  /** Checks that a coordinator enforces the sibling limit (invariant I14). Merges may exceed it. */
   #countSiblings(
     where: string,
     { operations }: KnownWrite,
@@ -305,10 +315,13 @@ export class Ledger {
     const [before, after] = [old.siblings.length, next.siblings.length];
     const context = this.#issued.contextOf(operations.at(-1) ?? -1);
     if (context === undefined) return;
-    // One batch may bring what was merged beside it.
+    // The same batch may also contain siblings merged from other replicas.
     const isAlone = next.siblings.filter(({ dot }) => !covered(old.vv, dot)).length === 1;
     if (isAlone && after > Math.max(before, this.#options.siblingLimit)) {
-      this.#complain('I14', `${where}: a write makes ${after} siblings of ${before}`);
+      this.#complain(
+        'I14',
+        `${where}: a write raised the sibling count from ${before} to ${after}`,
+      );
     }
     if (old.siblings.filter(({ dot }) => covered(context, dot)).length >= 3) {
       this.#options.mark('3 siblings merged by one write');
@@ -317,12 +330,17 @@ export class Ledger {
 
   #issue(watched: Watched, where: string, { dot }: KnownWrite): void {
     if (dot.stamp <= watched.stampBefore && !this.restored.has(watched.node)) {
-      this.#complain('I25', `${where}: stamp ${dot.stamp} after ${watched.stampBefore}`);
+      this.#complain(
+        'I25',
+        `${where}: timestamp ${dot.stamp} was issued after ${watched.stampBefore}`,
+      );
     }
     watched.lastStamp = Math.max(watched.lastStamp, dot.stamp);
   }
 
-  /** Its coordinator hands it to the disk: now it is known what that held. */
+  /**
+   * Records the versions that a write may supersede when its coordinator stores it, and checks I11.
+   */
   #make(
     where: string,
     history: KeyHistory,
@@ -335,7 +353,8 @@ export class Ledger {
     if (!isKnown) {
       this.#complain(
         'I11',
-        `${where}: ${dotName(write.dot)} is by an actor whose ${dotName(earlier)} is not remembered`,
+        `${where}: ${dotName(write.dot)} was written without knowing the earlier ` +
+          `${dotName(earlier)} of its actor`,
       );
     }
     const others = next.vv.filter((entry) => entry.actor !== actor);
@@ -344,18 +363,18 @@ export class Ledger {
   }
 }
 
-/** Of a data or hint row. */
+/** Returns the client key of a data or hint row. */
 export function clientKey(name: string): string {
   const bytes = fromMapKey(name.startsWith('h') ? dataName(name) : name);
   return parseDataKey(bytes).key.toString('latin1');
 }
 
-/** The id of the node that a hint is for. */
+/** Returns the id of a hint's target node. */
 export function targetOf(hint: string): string {
   return Buffer.from(hint.slice(1, 1 + hintTargetBytes), 'latin1').toString('hex');
 }
 
-/** The name of the data row that a hint stands for. */
+/** Returns the name of the data row that corresponds to a hint row. */
 function dataName(hint: string): string {
   return String.fromCharCode(families.data) + hint.slice(1 + hintTargetBytes);
 }

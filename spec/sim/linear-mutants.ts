@@ -1,13 +1,13 @@
 /**
- * Faults that show only to clients who compare their answers: each was a reason for which a ring
- * was not as good as one Redis while nothing failed.
+ * Mutants that only the linearizability checker can detect. Each one makes a ring non-linearizable
+ * even though no node has failed.
  */
 import type { Mutant } from './mutants.ts';
 
 export const linearMutants: readonly Mutant[] = [
   {
     name: 'L1',
-    why: 'RENAME, COPY and MSETNX take one key after the other: two clients rename one job',
+    why: 'RENAME, COPY and MSETNX are not atomic, so two clients can rename the same key',
     only: 'linear-healthy',
     edits: [
       {
@@ -19,7 +19,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L2',
-    why: 'a transaction gives its keys back before it has read them',
+    why: 'a transaction releases its leases before reading its keys',
     only: 'transfers',
     edits: [
       {
@@ -32,7 +32,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L3',
-    why: 'any owner coordinates a plain SET: an INCR elsewhere has not seen it and replaces it',
+    why: 'any owner coordinates a plain SET, so a concurrent INCR elsewhere overwrites it',
     only: 'linear-healthy',
     edits: [
       {
@@ -44,7 +44,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L4',
-    why: 'a node that has started decides while writes are under way that others decide in its stead',
+    why: 'a restarted node coordinates while the interim coordinator still has writes in flight',
     only: 'linear-restarts',
     edits: [
       {
@@ -56,7 +56,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L5',
-    why: 'keys expire by the clock of each node: a lock is taken twice',
+    why: "keys expire by each node's own clock, so a lock is granted twice",
     only: 'linear-clocks',
     edits: [
       {
@@ -68,7 +68,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L6',
-    why: 'an owner that is silent for a moment is passed over: two nodes decide on one key',
+    why: 'a briefly unresponsive owner is skipped, so two nodes coordinate the same key',
     only: 'linear-pauses',
     edits: [
       {
@@ -80,7 +80,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L7',
-    why: 'a read is answered before R nodes hold what it shows: the next one shows an older value',
+    why: 'a read returns a value before R nodes hold it, so a later read returns an older one',
     only: 'linear-crowd',
     edits: [
       {
@@ -92,7 +92,7 @@ export const linearMutants: readonly Mutant[] = [
   },
   {
     name: 'L8',
-    why: 'a transaction shows what is still on its way to other nodes',
+    why: 'a transaction returns data that has not been replicated yet',
     only: 'linear-crowd',
     edits: [
       {

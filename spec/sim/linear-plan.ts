@@ -1,6 +1,6 @@
 /**
- * What a seed stands for when the question is whether a ring is as good as one Redis: a ring of
- * three, a few clients that meet on two keys, and one kind of trouble, none of which may show.
+ * Derives a linearizability test plan from a seed: a three-node ring, a few clients contending for
+ * two keys, and one kind of disturbance, which must not be visible in the replies.
  */
 import { type MixName, mixNames, type Request, RequestMix } from '../linearizability/mix.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
@@ -10,7 +10,7 @@ export type Trouble = (typeof troubles)[number];
 
 export interface Step {
   readonly client: number;
-  /** Since the last answer. */
+  /** Delay after the previous reply. */
   readonly thinkMs: number;
   readonly request: Request;
 }
@@ -28,28 +28,28 @@ export interface LinearPlan {
   readonly mix: MixName;
   readonly appendfsync: 'always' | 'everysec';
   readonly offsetsMs: readonly number[];
-  /** The node of each client. */
+  /** The node index of each client. */
   readonly clients: readonly number[];
   readonly operations: readonly Step[];
   readonly actions: readonly LinearAction[];
 }
 
 const nodes = 3;
-/** Clocks are so far from the world's, at most. */
+/** Maximum offset of a node's clock from the true time. */
 const offsetMsMax = 200;
-/** A node that is silent for 800 ms is called down. */
+/** Stays below the 800 ms of silence after which a node is marked down. */
 const pauseMsMax = 600;
-/** One that is silent for so long may be a suspect. */
+/** A pause of this length can get a node marked as suspect. */
 const suspectMs = 400;
-/** In ms, of one node from the others: it leaves its keys to them, and takes them back. */
+/** Added network latency, high enough that a node steps down as coordinator until it is removed. */
 export const farMs = 60;
 const thinkMsMax = [0, 1, 5, 30] as const;
 /**
- * Pauses between the requests of a client while nodes pause and restart. A client without any soon
- * waits for the node that is away; slower ones send requests when another node may have taken over.
+ * Mean client think times while nodes pause or restart. A client without think time soon blocks on
+ * the unavailable node; slower clients still send requests after another node may have taken over.
  */
 const pacesMs = [8, 30, 120] as const;
-/** More than a node takes at once, on keys with several first owners. */
+/** More concurrent requests than a node admits at once, on keys with different coordinators. */
 const crowd = { clients: 120, requests: 6, groups: 12 } as const;
 
 export function troubleOf(seed: number): Trouble {
@@ -112,7 +112,7 @@ function drawActions(random: SeededRandom, trouble: Trouble): readonly LinearAct
     const pause = { atMs, forMs: random.between(50, pauseMsMax), kind: 'pause', node } as const;
     if (trouble === 'pauses') return [{ ...pause, forMs: random.between(suspectMs, pauseMsMax) }];
     const restart = { atMs, forMs: random.between(0, 700), kind: 'restart', node } as const;
-    // The machine of another node is busy with the start.
+    // Pause another node during the restart, as if the two competed for CPU.
     const other = (node + random.between(1, nodes - 1)) % nodes;
     const beside = { ...pause, atMs: atMs + restart.forMs + random.below(100), node: other };
     return random.chance(0.5) ? [restart, beside] : [restart];

@@ -1,6 +1,6 @@
 /**
- * A run whose clients only write down what they are told; afterwards the checker says whether one
- * Redis could have said it.
+ * A simulation whose clients record a history, which is then checked for linearizability against
+ * the sequential Redis model.
  */
 import { Deferred } from '../../lib/base/later.ts';
 import { DoubleReply } from '../../lib/redis/resp/reply.ts';
@@ -14,12 +14,12 @@ import type { SimConnection } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 import type { Outcome } from './simulate.ts';
 
-/** Everything is answered long before. */
+/** Generous time limit for all requests to complete. */
 const patienceMs = 20_000;
 const reconnectMs = 5;
-/** Seeds that a smaller plan is tried with. */
+/** Number of seeds with which each shrunken plan is tried. */
 const luckyMax = 12;
-/** How far times to live may be off, by how well nodes know the time of their ring. */
+/** Tolerated TTL error, which depends on how precisely the nodes agree on ring time. */
 const clockErrorMs = { exact: 2, apart: 10 };
 
 export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
@@ -73,11 +73,11 @@ export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
   };
 }
 
-/** The smallest plan that fails in this way; undefined: it does not fail. */
+/** Returns the smallest plan that fails in the same way, or undefined if the plan passes. */
 export function shrinkLinear(plan: LinearPlan): Promise<Shrunk<LinearPlan> | undefined> {
   return shrinkBy(plan, {
     run: simulateLinear,
-    // Without some request all messages take another time.
+    // Removing a request changes all message timings, so try several seeds.
     variants: (one) =>
       Array.from({ length: luckyMax }, (_, at) => ({ ...one, seed: one.seed + at })),
     simplifications: [
@@ -88,13 +88,13 @@ export function shrinkLinear(plan: LinearPlan): Promise<Shrunk<LinearPlan> | und
   });
 }
 
-/** The clients of a plan, and what happens to their nodes. */
+/** Runs the clients of a plan and injects its faults. */
 class Players {
   readonly #ring: SimRing;
   readonly #plan: LinearPlan;
   readonly #recorder: Recorder;
   readonly #links = new Set<Link>();
-  /** Nodes that are to come back. */
+  /** Number of scheduled faults that have not ended yet. */
   #away = 0;
   #playing = 0;
 
@@ -176,7 +176,7 @@ class Players {
 
 const closed = new Error('the connection is closed');
 
-/** A connection of a client; a process that ends closes it. */
+/** A client connection that closes when its node stops. */
 class Link implements Connection {
   readonly node: number;
   readonly #ring: SimRing;
@@ -216,7 +216,7 @@ class Link implements Connection {
   }
 }
 
-/** As a client is told it: a status is a text like any other. */
+/** Converts a reply to the history format, in which a status reply is an ordinary string. */
 function replyOf(reply: unknown): Reply {
   if (Array.isArray(reply)) return reply.map(replyOf);
   if (typeof reply === 'bigint') return Number(reply);

@@ -1,13 +1,13 @@
-/** Lists over a ring that splits: what each side pushes and pops, and what is left of it. */
+/** How list pushes and pops merge after a network partition or data loss. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
 const nodes = [0, 1, 2];
 const settleMs = 20_000;
-/** Each side goes on with one owner. */
+/** With R = W = 1, both sides of a partition stay available. */
 const directives = { quorum: '3 1 1' };
 
-/** What all nodes show, once they agree. */
+/** Waits until all nodes return the same list, and returns it. */
 async function agreedList(ring: SimRing, key: string): Promise<readonly string[]> {
   let shown: readonly string[] = [];
   const areAgreed = async (): Promise<boolean> => {
@@ -23,7 +23,7 @@ async function agreedList(ring: SimRing, key: string): Promise<readonly string[]
 }
 
 describe('a list in a simulated ring', () => {
-  it('keeps what both sides of a split have pushed, in the order of time', async () => {
+  it('keeps the items pushed on both sides of a partition, in chronological order', async () => {
     const ring = await new SimRing(41, { nodes: 3, directives }).found();
     expect(await ring.run(1, 'RPUSH', 'queue', 'first')).to.equal(1);
     await ring.time.advance(500);
@@ -42,8 +42,8 @@ describe('a list in a simulated ring', () => {
   });
 
   for (const loss of ['drop', 'flipBit'] as const) {
-    for (const where of ['beside the others', 'that is cut off', 'that starts cut off'] as const) {
-      it(`is not ended by an owner ${where} whose disk has lost its items (${loss})`, async () => {
+    for (const where of ['that is connected', 'that is cut off', 'that starts cut off'] as const) {
+      it(`survives a push at an owner ${where} and has lost the items from its disk (${loss})`, async () => {
         const ring = await new SimRing(43, { nodes: 3, directives }).found();
         const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
         for (const key of keys) {
@@ -59,7 +59,7 @@ describe('a list in a simulated ring', () => {
         expect(lost).to.have.length(keys.length);
         for (const [name] of lost) disk[loss]((key) => key.toString('latin1') === name);
         let mend = where === 'that starts cut off' ? ring.split() : () => {};
-        // With many keys on a slow disk, clients come before the check has found the loss.
+        // With many keys on a slow disk, requests arrive before the startup check detects the loss.
         if (where === 'that starts cut off') disk.slowness = 200;
         await ring.time.run(ring.start(0));
         if (where === 'that is cut off') {
@@ -71,19 +71,21 @@ describe('a list in a simulated ring', () => {
         mend();
         disk.slowness = 1;
         for (const [at, key] of keys.entries()) {
-          if (where === 'beside the others') expect(told[at], key).to.equal(2);
+          if (where === 'that is connected') expect(told[at], key).to.equal(2);
           const items = typeof told[at] === 'number' ? ['needed', 'new'] : ['needed'];
           expect(await agreedList(ring, key), `${key}: ${told[at]}`).to.deep.equal(items);
         }
         await ring.time.advance(settleMs);
         ring.split();
         await ring.time.advance(3000);
-        expect(await ring.run(0, 'LPOP', keys[0] ?? ''), 'it is mended').to.equal('needed');
+        expect(await ring.run(0, 'LPOP', keys[0] ?? ''), 'the replica is repaired').to.equal(
+          'needed',
+        );
       });
     }
   }
 
-  it('keeps items that both sides have put into the same place in the same moment', async () => {
+  it('keeps both items when two sides of a partition insert at the same position', async () => {
     const ring = await new SimRing(42, { nodes: 3, directives }).found();
     expect(await ring.run(1, 'RPUSH', 'list', 'a', 'z')).to.equal(2);
     await ring.time.advance(500);
@@ -101,11 +103,11 @@ describe('a list in a simulated ring', () => {
     expect([last, ...more]).to.deep.equal(['z']);
   });
 
-  it('keeps few rows of a queue that never gets empty, also while an owner is away', async () => {
+  it('bounds the tombstones of a queue that never empties, even while an owner is down', async () => {
     const ring = await new SimRing(43, { nodes: 3 }).found();
     const items = (round: number): readonly string[] =>
       Array.from({ length: 400 }, (_, at) => `${round}:${at}`);
-    // What counted in an earlier life of the key does not hold up the next one.
+    // Elements of an earlier generation of the key must not block cleanup of the next.
     await ring.run(0, 'RPUSH', 'queue', ...items(0));
     await ring.run(0, 'LPOP', 'queue');
     await ring.run(0, 'DEL', 'queue');
@@ -119,14 +121,18 @@ describe('a list in a simulated ring', () => {
       expect(await ring.run(round % 2, 'RPUSH', 'queue', ...items(round))).to.equal(800);
       const popped = await ring.run((round + 1) % 2, 'LPOP', 'queue', 400);
       expect(popped).to.deep.equal(items(round - 1));
-      // The disks take only so much.
+      // Give the simulated disks time to keep up.
       await ring.time.advance(100);
     }
     const tombstones = async (): Promise<number> => {
       const infos = await Promise.all(nodes.map((node) => ring.info(node)));
       return Math.max(...infos.map((info) => Number(info.get('tombstones'))));
     };
-    await ring.until(async () => (await tombstones()) < 3000, 10_000, 'the others are dropped');
+    await ring.until(
+      async () => (await tombstones()) < 3000,
+      10_000,
+      'most tombstones are removed',
+    );
     expect(await agreedList(ring, 'queue')).to.deep.equal(items(30));
   });
 });

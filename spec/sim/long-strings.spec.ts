@@ -1,4 +1,4 @@
-/** Small changes of a long string, which is stored as a whole. */
+/** Small edits to a long string, which is rewritten in full on every write. */
 import { expect } from 'chai';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -7,7 +7,7 @@ const length = 300_000;
 const count = 100;
 const numbers = Array.from({ length: count }, (_, at) => at);
 
-/** A ring with a string of zeros, and how often its first node has stored that since. */
+/** Creates a ring that holds a long string, and counts how often the first node rewrites it. */
 async function ringOf(nodes: number) {
   const ring = await new SimRing(7, { nodes }).found();
   await ring.run(0, 'SETRANGE', 'long', length - 1, '\0');
@@ -32,7 +32,7 @@ const edits: Readonly<Record<string, (at: number) => readonly Word[]>> = {
 for (const nodes of [1, 3, 5]) {
   describe(`edits of a long string in a ring of ${nodes}`, () => {
     for (const [verb, rest] of Object.entries(edits)) {
-      it(`share their writes, whichever client sends them to whichever node: ${verb}`, async () => {
+      it(`batches concurrent ${verb} commands from all clients and nodes into few writes`, async () => {
         const { ring, stored } = await ringOf(nodes);
         const replies = numbers.map((at) =>
           ring.connect(at % nodes).send(verb, 'long', ...rest(at)),
@@ -44,7 +44,7 @@ for (const nodes of [1, 3, 5]) {
     }
 
     for (const pauseMs of [0, 200]) {
-      it(`keep their place in a pipeline, after a pause of ${pauseMs} ms`, async () => {
+      it(`keeps edits in pipeline order after a CLIENT PAUSE of ${pauseMs} ms`, async () => {
         const { ring } = await ringOf(nodes);
         await ring.run(0, 'CLIENT', 'PAUSE', pauseMs, 'WRITE');
         const connection = ring.connect(0);
@@ -58,7 +58,7 @@ for (const nodes of [1, 3, 5]) {
       });
     }
 
-    it('fail one by one', async () => {
+    it('fails an invalid edit without affecting the rest of its batch', async () => {
       const { ring } = await ringOf(nodes);
       const connection = ring.connect(nodes - 1);
       const replies = [0, 1, 'x', 1, 2].map((offset) =>
@@ -68,7 +68,7 @@ for (const nodes of [1, 3, 5]) {
       expect(await ring.time.run(Promise.all(replies))).to.deep.equal([0, 0, refused, 1, 0]);
     });
 
-    it('do not change what a transaction has read before them', async () => {
+    it('does not alter values that a transaction read before the edit', async () => {
       const { ring } = await ringOf(nodes);
       const connection = ring.connect(0);
       const steps = ['a', 'b'].flatMap((text) => [`SETRANGE long 0 ${text}`, 'GET long']);
@@ -80,8 +80,8 @@ for (const nodes of [1, 3, 5]) {
   });
 }
 
-describe('many clients that each write a long string anew', () => {
-  it('do not let the write of another key wait behind all of theirs', async () => {
+describe('many clients rewriting the same long string', () => {
+  it('do not make a write to another key wait for all their rewrites', async () => {
     const { ring, stored } = await ringOf(1);
     const replies = numbers.map((at) => ring.connect(0).send('EXPIRE', 'long', 1000 + at));
     await ring.run(0, 'SET', 'short', 'x');
@@ -91,8 +91,8 @@ describe('many clients that each write a long string anew', () => {
   });
 });
 
-describe('edits that wait in line over a ring', () => {
-  it('are answered within the time of a request, if the other owners are silent', async () => {
+describe('queued string edits in a ring', () => {
+  it('fail within the request timeout when the other owners do not respond', async () => {
     const directives = { 'request-timeout-ms': '500', 'peer-silence-ms': '5000' };
     const ring = await new SimRing(7, { nodes: 3, directives }).found();
     for (const node of [1, 2]) ring.pause(node);

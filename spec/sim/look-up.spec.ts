@@ -1,4 +1,4 @@
-/** Collections of which far more are stored than fit into memory, on one node and over a ring. */
+/** Access to collections that far exceed the cache, on a single node and in a ring. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Word } from './sim-connection.ts';
@@ -13,7 +13,7 @@ const kinds = {
   z: { add: (key: string, name: string, n: number) => ['ZADD', key, n, name], read: 'ZSCORE' },
 };
 
-/** A hash, a set or a sorted set, by the first letter of its name. */
+/** Selects hash, set or sorted set commands by the first letter of the key. */
 const kindOf = (key: string) => kinds[key[0] as keyof typeof kinds];
 
 function fillOf(key: string, size: number): Word[] {
@@ -22,14 +22,14 @@ function fillOf(key: string, size: number): Word[] {
   return [...add(key, 'e0', 0), ...more];
 }
 
-/** No collection is in memory afterwards. */
+/** Restarts all nodes, which empties their collection caches. */
 async function restart(ring: SimRing): Promise<void> {
   for (const node of ring.present) await ring.time.run(ring.stop(node));
   await ring.startAll();
   await ring.time.advance(5000);
 }
 
-/** Counts the rows that all nodes read by cursors from now on. */
+/** Starts counting the rows that all nodes read through storage cursors. */
 function countRows(ring: SimRing): { rows: number } {
   const count = { rows: 0 };
   for (const { disk } of ring.machines) {
@@ -90,8 +90,8 @@ const wholes = [
 for (const nodes of [1, 3]) {
   const options = { nodes, directives: { partitions: '16' } };
 
-  describe(`collections that are not in memory, on ${nodes === 1 ? 'one node' : 'a ring'}`, () => {
-    it('are not read as a whole for each element that is read or written by name', async () => {
+  describe(`uncached collections on ${nodes === 1 ? 'one node' : 'a ring'}`, () => {
+    it('reads and writes single elements without loading the whole collection', async () => {
       const ring = await new SimRing(1, options).found();
       const size = 300;
       const keys = range(4 * nodes).flatMap((at) => [`h${at}`, `s${at}`, `z${at}`]);
@@ -109,7 +109,7 @@ for (const nodes of [1, 3]) {
       expect(count.rows / keys.length).to.be.below(size / 10);
     });
 
-    it('come into memory if they are in use, however many others were before', async () => {
+    it('caches a frequently used collection even after many others have filled the cache', async () => {
       const ring = await new SimRing(2, options).found();
       const keys = range(40 * nodes).map((at) => `h${at}`);
       for (const key of keys) await ring.run(0, ...fillOf(key, 100));
@@ -121,7 +121,7 @@ for (const nodes of [1, 3]) {
       expect(count.rows).to.be.below(100);
     });
 
-    it('answer a pipeline as those in memory do', async () => {
+    it('gives the same pipeline replies for uncached collections as for cached ones', async () => {
       const pipelines = fc.array(pipeline, { minLength: 2, maxLength: 4 });
       const property = fc.asyncProperty(fc.nat(), pipelines, async (seed, all) => {
         const ring = await new SimRing(seed, options).found();

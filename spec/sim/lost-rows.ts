@@ -1,12 +1,12 @@
 /**
- * Takes records from the disk of a node whose process is down, or damages them. Each of them lies
- * at another node too, so no more is destroyed than a ring promises to survive.
+ * Deletes or corrupts records on the disk of a stopped node. It picks only records that another
+ * node also holds, so the damage stays within what the ring must tolerate.
  */
 import { recordIn } from '../../lib/storage/records/stored-record.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 
-/** Answers how many. */
+/** Returns the number of rows deleted or corrupted. */
 export function loseRows(ring: SimRing, node: number, random: SeededRandom): number {
   const { disk, host } = ring.at(node);
   const others = ring.present.filter((other) => other !== node).map((other) => ring.at(other).disk);

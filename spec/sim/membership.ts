@@ -1,10 +1,9 @@
 /**
- * What the members of a healed ring know of each other.
+ * Checks that the members of a healed ring agree on membership.
  *
- *   I12         all speak of one layout, and of no change under way
- *   membership  each shows the same members, all of them up, soon after everything healed; none
- *               was forgotten, and no other got in
- *   refuted     no member was suspected more often than something happened to the ring
+ *   I12         all nodes report the same layout and no change in progress
+ *   membership  soon after healing, every node lists exactly the expected members, all up
+ *   refuted     no member was suspected more often than the injected faults explain
  */
 
 import { askHealed } from './convergence.ts';
@@ -50,39 +49,39 @@ async function lackOf(
     const { host, isUp, startError } = ring.at(node);
     if (!isUp) return `${host} is not up: ${startError ?? 'no error'}`;
     const status = (await ring.run(node, 'DYN.RING', 'STATUS')) as Status | string;
-    if (typeof status === 'string') return `${host} answers ${status}`;
+    if (typeof status === 'string') return `${host} replied ${status}`;
     const { version, transition, members } = status;
     const newest = layouts.newest?.version;
     if (version !== newest) return `${host} is at layout ${version}, others at ${newest}`;
-    if (transition !== 0) return `${host} is between two layouts`;
+    if (transition !== 0) return `${host} is still in a layout change`;
     const shown = members.map(({ name, state }) => `${name} ${state}`).sort();
     if (shown.join(' ') !== expected) return `${host} sees ${shown.join(' ')}, not ${expected}`;
   }
   return undefined;
 }
 
-/** What nodes say of a key's owners is what is on their disks. */
+/** Checks that DYN.RING OWNERS matches the layouts on disk for every key. */
 async function checkOwners({ ring, ledger, layouts, complain }: Referee): Promise<void> {
   for (const key of ledger.keys.keys()) {
     const owners = layouts.ownersOf(key).map((node) => ring.at(node).host);
     for (const node of ring.present.filter((index) => ring.at(index).isUp)) {
       const asked = ['DYN.RING', 'OWNERS', key];
-      // One that fills itself anew refuses until it has.
+      // A node refuses requests while it is rebuilding.
       const names = (await askHealed(ring, node, asked, isError)) as string[];
       if (!isError(names) && names.join(' ') === owners.join(' ')) continue;
-      complain('I12', `n${node + 1} names ${names} as owners of ${key}, not ${owners}`);
+      complain('I12', `n${node + 1} reports ${names} as owners of ${key}, expected ${owners}`);
     }
   }
 }
 
 async function checkRefuted({ ring, complain }: Referee, { done }: Nemesis): Promise<void> {
   const struck = [...done.values()].reduce((sum, count) => sum + count, 0);
-  // Faults that overlap heal piece by piece.
+  // Overlapping faults heal in stages, and each stage can raise a new suspicion.
   const most = struck > 1 ? 2 * struck : struck;
   for (const node of ring.present) {
     const refuted = Number((await ring.info(node)).get('suspicions_refuted'));
     if (refuted > most) {
-      complain('refuted', `n${node + 1} has refuted ${refuted} suspicions, of ${struck} faults`);
+      complain('refuted', `n${node + 1} refuted ${refuted} suspicions after only ${struck} faults`);
     }
   }
 }

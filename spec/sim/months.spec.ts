@@ -1,4 +1,4 @@
-/** What a ring costs depends on the data that are there, not on what has ever happened to it. */
+/** A ring's storage use must depend on its live data, not on its history. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
@@ -8,10 +8,13 @@ const lastingCount = 20;
 const everyMs = 200;
 const awayMs = 8000;
 const changedMsMax = 120_000;
-/** In which the owners agree to forget what is dead. */
+/** Time allowed for the owners to purge all dead records. */
 const restMsMax = 300_000;
 
-/** Sessions that expire, jobs that are deleted, one counter: through every node that is up. */
+/**
+ * Starts background traffic through all live nodes: expiring sessions, deleted jobs and a counter.
+ * Returns a function that stops it.
+ */
 function traffic(ring: SimRing): () => void {
   let count = 0;
   let isOver = false;
@@ -42,10 +45,10 @@ async function settled(ring: SimRing): Promise<void> {
       (info) => info.get('members') === `${all.length}` && info.get('ring_transition') === '0',
     );
   };
-  await ring.until(isSettled, changedMsMax, 'the ring is at rest');
+  await ring.until(isSettled, changedMsMax, 'the layout is stable');
 }
 
-/** One node is killed and comes back, another restarts, one more joins and leaves, a flush. */
+/** Simulates a month of operations: a crash, a join, a leave, a flush and a clean restart. */
 async function month(ring: SimRing, count: number): Promise<void> {
   const [killed, restarted] = count % 2 === 0 ? [1, 2] : [2, 1];
   const guest = nodes + count;
@@ -68,8 +71,8 @@ async function month(ring: SimRing, count: number): Promise<void> {
   await settled(ring);
 }
 
-describe('a simulated ring after months', () => {
-  it('holds what lasts and nothing else', async () => {
+describe('a ring after repeated crashes, membership changes and flushes', () => {
+  it('retains only live records, with no tombstones or hints', async () => {
     const ring = await new SimRing(41, { nodes, machines: nodes + months }).found();
     const stop = traffic(ring);
     for (let count = 0; count < months; count += 1) await month(ring, count);
@@ -85,7 +88,7 @@ describe('a simulated ring after months', () => {
     };
     const level = `${lastingCount + 1},0,0`;
     const isLevel = async (): Promise<boolean> => (await found()).every((one) => one === level);
-    await ring.until(isLevel, restMsMax, 'only what lasts is there').catch(() => {});
+    await ring.until(isLevel, restMsMax, 'only live records remain').catch(() => {});
     expect(await found()).to.deep.equal([level, level, level]);
   });
 });

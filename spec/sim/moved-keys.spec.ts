@@ -1,9 +1,11 @@
-/** Commands on keys that get other owners: some nodes hear of each step before others. */
+/**
+ * Commands on keys whose coordinator changes, while nodes learn of each step at different times.
+ */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
 
-/** Each answers how often it has been run on its key. */
+/** Commands whose reply equals the number of times that they have run on the key. */
 const counting: readonly (readonly [verb: string, ...more: readonly string[]])[] = [
   ['INCR'],
   ['APPEND', 'x'],
@@ -11,15 +13,15 @@ const counting: readonly (readonly [verb: string, ...more: readonly string[]])[]
   ['RPUSH', 'x'],
 ];
 const keysOfEach = 6;
-/** While the next layout is adopted, and while the one before is retired. */
+/** One burst while the new layout is adopted, and one while the old layout is retired. */
 const bursts = [
   { atMs: 0, requests: 200 },
   { atMs: 200, requests: 1000 },
 ];
 const everyMs = 0.2;
 
-describe('commands on keys that get other owners', () => {
-  it('each build on the one before, through whichever node they come', async () => {
+describe('commands during a change of coordinator', () => {
+  it('serializes updates sent through any node while a member leaves', async () => {
     const ring = await new SimRing(4, { nodes: 4 }).found();
     const left = ring.begin(0, ring.session(0), 'DYN.RING', 'LEAVE', 'n3');
     const answers = new Map<string, unknown[]>();
@@ -52,7 +54,7 @@ describe('commands on keys that get other owners', () => {
     }
   });
 
-  it('succeed where a node that was alone lets in the first other one', async () => {
+  it('applies every increment while a single node admits its first peer', async () => {
     const ring = await new SimRing(1, { nodes: 1, machines: 2 }).found();
     const replies: unknown[] = [];
     const note = (reply: unknown): number => replies.push(reply);
@@ -67,7 +69,7 @@ describe('commands on keys that get other owners', () => {
     expect(numbers).to.deep.equal(Array.from(numbers, (_, at) => at + 1));
   });
 
-  it('succeed on several keys at once while a node stops that owns them all', async () => {
+  it('commits multi-key transactions while an owner of their keys stops', async () => {
     const ring = await new SimRing(4, { nodes: 4 }).found();
     const errors: unknown[] = [];
     const note = (reply: unknown): void => {
@@ -92,7 +94,7 @@ describe('commands on keys that get other owners', () => {
       await ring.time.advance(everyMs);
     }
     await ring.time.run(stopped);
-    // It waits for its clients, and they for keys of its own.
+    // The stopping node waits for its clients, which may in turn be waiting for its keys.
     expect(ring.time.nowMs - startMs).to.be.below(1000);
     await ring.time.advance(1000);
     expect(errors).to.deep.equal([]);
@@ -119,7 +121,7 @@ describe('commands on keys that get other owners', () => {
     ],
   ];
   for (const [what, pipeline] of begun) {
-    it(`overrule nothing that was written while a node stood still that had begun ${what}`, async () => {
+    it(`does not let ${what} started before a process pause overwrite later writes`, async () => {
       const ring = await new SimRing(7, { nodes: 3 }).found();
       const keys = Array.from({ length: 60 }, (_, at) => `key${at}`);
       for (const key of keys) {
@@ -136,7 +138,7 @@ describe('commands on keys that get other owners', () => {
     });
   }
 
-  it('are answered by a node that has stood still, each once', async () => {
+  it('applies each increment exactly once across a process pause', async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
     const told = new Map<string, unknown[]>();
     for (let sent = 0; sent < 400; sent += 1) {
@@ -145,7 +147,7 @@ describe('commands on keys that get other owners', () => {
       told.set(key, replies);
       const note = (reply: unknown): number => replies.push(reply);
       if (sent === 200) {
-        // Nothing is under way then: that would be refused.
+        // Drain in-flight requests first, because the pause would cause them to be refused.
         await ring.time.advance(100);
         ring.pause(0);
         await ring.time.advance(900);
@@ -160,10 +162,10 @@ describe('commands on keys that get other owners', () => {
     for (const [key, replies] of told) expect(replies, key).to.have.members(all);
   });
 
-  it('are all counted while a node that has a long line of them lacks processor time', async () => {
+  it('counts every increment while a node with a long queue stalls repeatedly', async () => {
     const network = { delayMs: () => 20 };
     const ring = await new SimRing(7, { nodes: 3, network }).found();
-    // For a while after a start, decisions ask more nodes than they need.
+    // Wait out the period after startup in which coordinators read more than a quorum.
     await ring.time.advance(11_000);
     const errors: unknown[] = [];
     const note = (reply: unknown): void => {
@@ -186,12 +188,12 @@ describe('commands on keys that get other owners', () => {
     expect(await ring.run(1, 'MGET', ...keys)).to.deep.equal(keys.map(() => '300'));
   });
 
-  it('succeed on several keys at once while a node leaves its own to the others', async () => {
+  it('commits multi-key transactions while a node with a skewed clock steps down', async () => {
     const ring = await new SimRing(7, { nodes: 3, network: { delayMs: () => 20 } }).found();
     await ring.time.advance(11_000);
     const errors: unknown[] = [];
     const note = (reply: unknown): void => {
-      // The node whose clock is wrong refuses its own clients.
+      // The node with the skewed clock refuses writes from its own clients.
       const isRefused = /^-(EXECABORT|UNAVAILABLE the clock of this node)/.test(String(reply));
       if (!Array.isArray(reply) && !isRefused) errors.push(reply);
     };
@@ -211,7 +213,7 @@ describe('commands on keys that get other owners', () => {
     expect(errors).to.deep.equal([]);
   });
 
-  it('are decided as quickly as before two seconds after a node has moved far from the others', async () => {
+  it("restores write latency within two seconds after one node's network latency rises", async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
     await ring.time.advance(11_000);
     const tookMs = async (): Promise<number> => {
@@ -226,11 +228,11 @@ describe('commands on keys that get other owners', () => {
     expect(await tookMs(), 'after two seconds').to.be.lessThan(2 * usualMs + 50);
     ring.network.move(ring.at(0).host, 0);
     await ring.time.advance(2000);
-    expect(await tookMs(), 'near again').to.be.lessThan(2 * usualMs + 50);
+    expect(await tookMs(), 'after the latency is removed').to.be.lessThan(2 * usualMs + 50);
   });
 
   for (const command of ['APPEND', 'RPUSH']) {
-    it(`keep the order of their connection while nodes restart: ${command}`, async () => {
+    it(`keeps ${command} commands of one connection in order while a node restarts`, async () => {
       for (let seed = 1; seed <= 8; seed += 1) {
         const ring = await new SimRing(seed, { nodes: 3, directives: { partitions: '8' } }).found();
         await ring.time.advance(2000 + seed * 7);

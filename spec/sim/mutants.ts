@@ -1,6 +1,7 @@
 /**
- * Faults that the simulator must find: the honest measure of what it is able to see. Most are bugs
- * that such systems have had; `why` says which, the name is only a label for the command line.
+ * Deliberate bugs that the simulator must detect, as a measure of its sensitivity. Most have
+ * occurred in similar systems. `why` describes the bug; `name` is only a label for the command
+ * line.
  */
 import { collectionMutants } from './collection-mutants.ts';
 import type { PlanKind } from './kinds.ts';
@@ -9,7 +10,7 @@ import { unitMutants } from './unit-mutants.ts';
 
 export interface Edit {
   readonly file: string;
-  /** Occurs exactly once. */
+  /** The source text to replace, which must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
 }
@@ -17,9 +18,9 @@ export interface Edit {
 export interface Mutant {
   readonly name: string;
   readonly why: string;
-  /** Plans that show it best, or alone; usual ones, if nothing is said. */
+  /** The kind of plan that best exposes the bug. Defaults to the standard plans. */
   readonly only?: PlanKind;
-  /** Runs within which it must be found, instead of `mutantRuns`. */
+  /** Number of runs within which the bug must be detected. Defaults to `mutantRuns`. */
   readonly runs?: number;
   readonly edits: readonly Edit[];
 }
@@ -29,7 +30,7 @@ export const mutantRuns = 1000;
 export const mutants: readonly Mutant[] = [
   {
     name: 'forgotten-proposal',
-    why: 'a founding member forgets the proposer of its ring when it restarts',
+    why: 'a bootstrapping member forgets the proposer of its ring when it restarts',
     only: 'bootstrap',
     edits: [
       {
@@ -73,7 +74,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'V6',
-    why: 'actors are kept over crashes',
+    why: 'actors are reused after a crash',
     only: 'small',
     edits: [
       {
@@ -85,7 +86,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'V8',
-    why: 'the marker of a clean stop is left lying, and believed without its two witnesses',
+    why: 'the clean-shutdown marker is left in place and trusted without storage or peer checks',
     only: 'small',
     runs: 4000,
     edits: [
@@ -108,7 +109,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B1',
-    why: 'one actor for the life of a process, whatever became of the record',
+    why: 'a process keeps using one actor even after the record was lost or purged',
     only: 'small',
     edits: [
       {
@@ -137,7 +138,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B8',
-    why: 'a DYN.PUT whose coordinator falls silent is sent to the next one',
+    why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
     edits: [
       {
         file: 'lib/replication/coordinator/ring-coordinator.ts',
@@ -148,7 +149,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B10',
-    why: 'one fallback may stand in for two owners, and its two answers count as two copies',
+    why: 'one fallback stands in for two owners and is counted twice toward W',
     edits: [
       {
         file: 'lib/replication/coordinator/writes/replication.ts',
@@ -199,7 +200,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'Q3',
-    why: 'a page of SCAN is given however few owners have answered',
+    why: 'SCAN returns a page even if too few owners replied',
     edits: [
       {
         file: 'lib/replication/coordinator/ring-scan.ts',
@@ -221,7 +222,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B23',
-    why: 'one member is a majority: two layouts get one version',
+    why: 'one member counts as a majority, so two layouts get the same version',
     only: 'changing',
     edits: [
       {
@@ -233,7 +234,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B23b',
-    why: 'an acceptor takes part in ballots below the one that it has promised',
+    why: 'an acceptor votes in ballots lower than its promise',
     only: 'changing',
     edits: [
       {
@@ -245,7 +246,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B19',
-    why: 'reads go to a new layout before its owners are filled',
+    why: 'reads switch to a new layout before its owners have bootstrapped',
     only: 'changing',
     edits: [
       {
@@ -257,7 +258,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B20',
-    why: 'one old owner is enough to fill from, and not the one that writes most',
+    why: 'a new owner bootstraps from a single old owner, the least preferred one',
     only: 'changing',
     edits: [
       {
@@ -279,7 +280,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B21',
-    why: 'a write does not go to those who are to own it',
+    why: 'writes are not sent to pending owners during a layout change',
     only: 'changing',
     edits: [
       {
@@ -291,7 +292,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B22',
-    why: 'an old owner drops what the new ones have not confirmed',
+    why: 'an old owner deletes records that the new owners have not confirmed',
     only: 'changing',
     edits: [
       {
@@ -303,7 +304,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B25',
-    why: 'nobody speaks to the dead any more: a healed split stays one',
+    why: 'gossip ignores members that are down, so a network partition never heals',
     edits: [
       {
         file: 'lib/cluster/gossip/probes.ts',
@@ -321,7 +322,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B26',
-    why: 'an old rumour outranks what is newer',
+    why: 'an older gossip entry overrides a newer one',
     edits: [
       {
         file: 'lib/cluster/gossip/member-entry.ts',
@@ -332,7 +333,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B33',
-    why: 'after a failed batch writes are taken again without opening the storage anew',
+    why: 'writes resume after a failed batch without reopening the storage',
     edits: [
       {
         file: 'lib/storage/engine/store.ts',
@@ -345,7 +346,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B16',
-    why: 'tombstones are forgotten although a member keeps hints',
+    why: 'tombstones are purged while a member still holds hints',
     only: 'patient',
     edits: [
       {
@@ -357,7 +358,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'G0',
-    why: 'tombstones are forgotten as soon as all owners have confirmed them',
+    why: 'tombstones are purged without a grace period once all owners have confirmed them',
     only: 'patient',
     edits: [
       {
@@ -369,7 +370,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'V7n',
-    why: 'a hint is deleted when its target has it, but not yet on the disk',
+    why: 'a hint is deleted before its target has synced it to disk',
     edits: [
       {
         file: 'lib/replication/handoff/synced-push.ts',
@@ -380,7 +381,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B17',
-    why: 'a hash tree keeps what a record was before',
+    why: "a Merkle tree keeps the hash of a record's previous version",
     edits: [
       {
         file: 'lib/replication/antientropy/hash-trees.ts',
@@ -391,7 +392,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'B14',
-    why: 'hints go to nobody when their target does not own the key any more',
+    why: 'hints are dropped when their target no longer owns the key',
     only: 'changing',
     edits: [
       {
@@ -404,8 +405,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B3',
     why:
-      'a partition that comes back to a node finds the actors that wrote it before it went, ' +
-      'and is written there before it is filled',
+      'a node that regains a partition reuses its old actors and coordinates writes before ' +
+      'it has bootstrapped',
     only: 'swinging',
     edits: [
       {

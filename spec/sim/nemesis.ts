@@ -1,4 +1,4 @@
-/** Does the harm that the plan names, and undoes it in time. */
+/** Injects the faults of a plan and reverts each one when its duration ends. */
 import type { Clients } from './clients.ts';
 import { DiskFaults } from './disk-faults.ts';
 import { Operators } from './operators.ts';
@@ -7,9 +7,9 @@ import { isHarmless, isRingChange } from './ring-changes.ts';
 import type { Referee } from './running.ts';
 
 const restartAgainMs = 500;
-/** A commit takes some tens of milliseconds. */
+/** Disk slowdown factor at which a commit takes tens of milliseconds. */
 const relapseSlowness = 20;
-/** The check of the storage after an open is through by then. */
+/** Time allowed for the storage check after startup. */
 const trustMs = 150;
 
 export class Nemesis {
@@ -17,12 +17,12 @@ export class Nemesis {
   readonly #clients: Clients;
   readonly #disks: DiskFaults;
   readonly operators: Operators;
-  /** How many faults cut a directed link now. */
+  /** Number of active faults that cut each directed link. */
   readonly #cuts = new Map<string, number>();
   #isOver = false;
   #active = 0;
   #calmSinceMs = Number.NEGATIVE_INFINITY;
-  /** What was done. */
+  /** Number of injected faults by kind. */
   readonly done = new Map<string, number>();
 
   constructor(referee: Referee, clients: Clients) {
@@ -56,12 +56,12 @@ export class Nemesis {
     }
   }
 
-  /** Since when no fault is at work; Infinity: one is. */
+  /** The time at which the last fault ended, or Infinity while a fault is active. */
   get calmSinceMs(): number {
     return this.#active > 0 ? Number.POSITIVE_INFINITY : this.#calmSinceMs;
   }
 
-  /** Everything is put right, and stays so. */
+  /** Reverts all faults and injects no more. */
   heal(): void {
     const { ring } = this.#referee;
     this.#isOver = true;
@@ -85,7 +85,8 @@ export class Nemesis {
     if (isRingChange(fault)) return this.operators.strike(fault);
     for (const node of fault.nodes) undone.push(this.#strikeOne(fault, node));
     if (fault.kind === 'power') this.#referee.copies.excuseLost();
-    if (fault.kind === 'cut' && layouts.isChanging) mark('split during a change');
+    if (fault.kind === 'cut' && layouts.isChanging)
+      mark('network partition during a layout change');
     if (fault.kind === 'cut') undone.push(this.#cut(fault.nodes, fault.others, fault.oneWay));
     if (fault.kind === 'reset') {
       for (const a of fault.nodes) for (const b of fault.others) ring.reset(a, b);
@@ -180,8 +181,8 @@ export class Nemesis {
   }
 
   /**
-   * Up again for long enough to trust what its last process has left, then slow to commit, and
-   * killed.
+   * Restarts a node, waits until it trusts the state of its previous process, then slows its disk
+   * and kills it.
    */
   #relapse(node: number, afterMs: number): void {
     const { ring } = this.#referee;
@@ -202,7 +203,7 @@ export class Nemesis {
     });
   }
 
-  /** The answer puts the backup back. */
+  /** Takes a backup and returns a function that restores it. */
   #backUp(node: number, stopped: boolean): () => void {
     let backup = stopped ? undefined : this.#disks.backUp(node);
     if (stopped) {
@@ -236,7 +237,7 @@ export class Nemesis {
     if (ring.at(node).paused) ring.resume(node);
   }
 
-  /** Not a machine that is being given up. */
+  /** Starts a node that is down, unless it is being removed from the ring. */
   #start(node: number, next: () => void = () => {}): void {
     const { ring, copies } = this.#referee;
     const machine = ring.at(node);
@@ -252,7 +253,7 @@ export class Nemesis {
     );
   }
 
-  /** A node that cannot start, or is still stopping, is started again. */
+  /** Keeps trying to start a node, which may fail to start or still be stopping. */
   #keepUp(node: number): void {
     const { ring } = this.#referee;
     if (ring.at(node).isUp || !ring.isPresent(node)) return;

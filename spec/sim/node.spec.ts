@@ -1,4 +1,6 @@
-/** The whole node over a simulated disk: what clients may rely on when processes and machines die. */
+/**
+ * A complete node on a simulated disk: its guarantees under crashes, power loss and disk faults.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { isElement } from '../../lib/storage/engine/element-keys.ts';
@@ -27,8 +29,8 @@ async function allKeys(node: SimNode, count: number): Promise<string[]> {
   return keys;
 }
 
-describe('a node', () => {
-  it('keeps what it acknowledged through kills and clean stops', async () => {
+describe('a single node', () => {
+  it('keeps acknowledged writes across crashes and clean stops', async () => {
     const node = await new SimNode(1).start();
     for (let round = 0; round < 6; round += 1) {
       expect(await node.run('SET', `key${round}`, round)).to.equal('+OK');
@@ -41,7 +43,7 @@ describe('a node', () => {
     expect(await node.run('MGET', 'key0', 'key5', 'rounds')).to.deep.equal(['0', '5', '6']);
   });
 
-  it('runs no EXEC after a watched key was set and has gone again, however long ago', async () => {
+  it('aborts EXEC if a watched key was created and expired, even after it was purged', async () => {
     const node = await new SimNode(1).start();
     const exec = async (meanwhile: () => Promise<void>): Promise<unknown> => {
       const session = node.session();
@@ -65,10 +67,12 @@ describe('a node', () => {
     await node.run('SET', 'lock', 'x');
     await node.run('DEL', 'lock');
     const forgotten = () => node.time.advance(20_000);
-    expect(await exec(forgotten), 'a delete that is forgotten').to.deep.equal(['+OK']);
+    expect(await exec(forgotten), 'a tombstone is purged during the WATCH').to.deep.equal(['+OK']);
     await node.run('SET', 'lock', 'x');
     await node.run('FLUSHALL');
-    expect(await exec(forgotten), 'a flush whose rows are removed').to.deep.equal(['+OK']);
+    expect(await exec(forgotten), 'flushed rows are reclaimed during the WATCH').to.deep.equal([
+      '+OK',
+    ]);
   });
 
   it('keeps every acknowledged write through power cuts with appendfsync always', async () => {
@@ -96,7 +100,7 @@ describe('a node', () => {
           await node.start();
           for (const [key, value] of acknowledged) {
             const found = Number(await node.run('GET', key));
-            expect(found, `${key} after life ${life}`).to.be.within(value, begun.get(key) ?? 0);
+            expect(found, `${key} after crash ${life}`).to.be.within(value, begun.get(key) ?? 0);
             acknowledged.set(key, found);
           }
         }
@@ -105,7 +109,7 @@ describe('a node', () => {
     );
   });
 
-  it('shows no client a write that is not committed yet', async () => {
+  it('delays a read until the pending write to its key has committed', async () => {
     const node = await new SimNode(2).start();
     const session = node.session();
     const write = node.begin(session, 'SET', 'a', '1');
@@ -115,7 +119,7 @@ describe('a node', () => {
     expect(write.pending).to.equal(false);
   });
 
-  it('answers reads of a pipeline as of their place in it', async () => {
+  it('executes pipelined reads and writes in order', async () => {
     const node = await new SimNode(3).start();
     const session = node.session();
     const script = ['SET a 1', 'GET a', 'APPEND a 2', 'GET a', 'DEL a', 'GET a', 'INCR a', 'GET a'];
@@ -124,7 +128,7 @@ describe('a node', () => {
     expect(answers).to.deep.equal(['+OK', '1', 2, '12', 1, null, 1, '1']);
   });
 
-  it('takes a failed write back, tells its client so, and builds nothing on it', async () => {
+  it('rolls back a failed write and the writes that depend on it, and reports errors', async () => {
     const node = await new SimNode(4).start();
     await node.run('SET', 'a', '5');
     const before = await infoOf(node, 'dynamo');
@@ -143,14 +147,14 @@ describe('a node', () => {
     expect(after.get('storage_state')).to.equal('ok');
   });
 
-  it('reads again after a fence, because the failed write may be there after all', async () => {
+  it('rereads storage after a fence, because the failed write may have been persisted', async () => {
     for (const outcome of ['keep', 'lose'] as const) {
       const node = await new SimNode(4).start();
       await node.run('SET', 'a', '5');
       node.disk.failBatches = 1;
       node.disk.failedBatches = outcome;
       expect(await node.run('INCRBY', 'a', '10')).to.match(/^-UNCERTAIN /);
-      // A read during the fence comes before the reopening, or waits for it.
+      // A read during the fence either runs before the storage is reopened or waits for it.
       expect(await node.run('GET', 'a')).to.be.oneOf(outcome === 'keep' ? ['5', '15'] : ['5']);
       await node.time.advance(10_000);
       expect(await node.run('GET', 'a'), outcome).to.equal(outcome === 'keep' ? '15' : '5');
@@ -169,7 +173,7 @@ describe('a node', () => {
     }
   });
 
-  it('shows nothing of a change of elements that was refused', async () => {
+  it('leaves collections unchanged when a write to them is refused', async () => {
     const node = await new SimNode(5).start();
     await node.run('HSET', 'hash', 'field', 'old');
     await node.run('RPUSH', 'list', 'a', 'b');
@@ -183,7 +187,7 @@ describe('a node', () => {
     }
   });
 
-  it('refuses writes and goes on reading while the disk is full, and loses nothing', async () => {
+  it('refuses writes, serves reads and loses no data while the disk is full', async () => {
     const node = await new SimNode(5).start();
     await node.run('SET', 'kept', 'value');
     node.disk.setRoom(0);
@@ -227,7 +231,7 @@ describe('a node', () => {
     expect(await node.run('RPUSH', 'a', 'new')).to.equal(1);
   });
 
-  it('shows all other keys beside a corrupt one', async () => {
+  it('lists and counts all other keys when one record is corrupt', async () => {
     const node = await new SimNode(6).start();
     for (let key = 0; key < 20; key += 1) await node.run('SET', `k${key}`, key);
     await node.stop();
@@ -241,7 +245,7 @@ describe('a node', () => {
     expect(await node.run('RANDOMKEY')).to.be.oneOf(others);
   });
 
-  it('has nothing corrupt any more once a collection with a corrupt part was deleted', async () => {
+  it('reports no corruption after a collection with a corrupt element is deleted', async () => {
     const node = await new SimNode(6).start();
     await node.run('SADD', 'set', ...Array.from({ length: 300 }, (_, index) => `m${index}`));
     await node.stop();
@@ -260,7 +264,7 @@ describe('a node', () => {
     expect(info.get('records')).to.equal('0');
   });
 
-  it('has nothing corrupt any more once its database was flushed', async () => {
+  it('removes a corrupt record when its database is flushed', async () => {
     const node = await new SimNode(6).start();
     for (let key = 0; key < 20; key += 1) await node.run('SET', `k${key}`, key);
     await node.stop();
@@ -274,7 +278,7 @@ describe('a node', () => {
     expect(await node.run('MGET', ...keys)).to.deep.equal(keys.map(() => null));
   });
 
-  it('reports records that vanished in silence, and counts what is there', async () => {
+  it('reports silently lost records and corrects DBSIZE', async () => {
     const node = await new SimNode(7).start();
     for (let key = 0; key < 20; key += 1) await node.run('SET', `k${key}`, key);
     await node.stop();
@@ -286,7 +290,7 @@ describe('a node', () => {
     expect(await node.run('DBSIZE')).to.equal((await allKeys(node, 100)).length);
   });
 
-  it('tells of lost records at every later start, until CONFIG RESETSTAT', async () => {
+  it('keeps reporting lost records across restarts until CONFIG RESETSTAT', async () => {
     const node = await new SimNode(7).start();
     for (let key = 0; key < 20; key += 1) await node.run('SET', `k${key}`, key);
     await node.stop();
@@ -307,7 +311,7 @@ describe('a node', () => {
     expect(seen).to.deep.equal([told, told, told, ['ok', '0']]);
   });
 
-  it('draws new actors after a crash and goes on with the old ones after a clean stop', async () => {
+  it('uses new actors after a crash and reuses the old ones after a clean stop', async () => {
     const node = await new SimNode(8).start();
     const actorsOf = async (): Promise<number> => {
       const context = String(((await node.run('DYN.GET', 'a')) as [string, string[]])[0]);
@@ -319,7 +323,7 @@ describe('a node', () => {
       await node.stop();
       await node.start();
       await node.verified();
-      // A key that is written at every second run only has the epoch of two runs before.
+      // Write only after every second restart, so that the key's epoch is two restarts old.
       if (restart % 2 === 1) continue;
       await node.run('SET', 'a', '2');
       expect(await actorsOf(), `after ${restart} clean stops`).to.equal(1);
@@ -331,7 +335,7 @@ describe('a node', () => {
     expect(await actorsOf(), 'after a crash').to.equal(2);
   });
 
-  it('expires to the millisecond for readers, and keeps nothing of it soon after', async () => {
+  it('expires a key at the exact millisecond and purges it soon afterwards', async () => {
     const node = await new SimNode(9).start();
     await node.run('SET', 'a', '1', 'PX', '1000');
     await node.run('SET', 'b', '1');
@@ -350,7 +354,7 @@ describe('a node', () => {
     expect((await infoOf(node, 'stats')).get('expired_keys')).to.equal('0');
   });
 
-  it('expires at once, however many elements the key has', async () => {
+  it('expires a large collection without waiting for its elements to be removed', async () => {
     const node = await new SimNode(10).start();
     await node.run('RPUSH', 'long', ...Array.from({ length: 5000 }, () => 'v'));
     await node.run('PEXPIRE', 'long', '100');
@@ -358,12 +362,12 @@ describe('a node', () => {
     await node.time.advance(1000);
     expect((await infoOf(node, 'stats')).get('expired_keys')).to.equal('1');
     expect(Number((await infoOf(node, 'dynamo')).get('records'))).to.be.above(4000);
-    // The elements go in one round of the sweeper, the key in the next.
+    // The sweeper removes the elements in one pass and the key in the next.
     await node.time.advance(3 * 60_000);
     expect((await infoOf(node, 'dynamo')).get('records')).to.equal('0');
   });
 
-  it('keeps the elements of a key dead that was replaced by what expires, after any stop', async () => {
+  it('does not resurrect a hash overwritten by an expiring string, across a crash or restart', async () => {
     for (const stop of ['crash', 'stop'] as const) {
       const node = await new SimNode(10).start();
       await node.run('HSET', 'h', 'old', 1);
@@ -382,7 +386,7 @@ describe('a node', () => {
     }
   });
 
-  it('removes what is left of elements that were replaced before it was killed', async () => {
+  it('cleans up the elements of collections that were replaced just before a crash', async () => {
     const node = await new SimNode(10).start();
     const changes = ['SET a x', 'COPY other b REPLACE', 'DEL c', 'HSET c new 1'];
     for (const key of ['a', 'b', 'c']) await node.run('HSET', key, 'old', 1, 'older', 1);
@@ -392,12 +396,12 @@ describe('a node', () => {
     await node.start();
     await node.verified();
     await node.time.advance(1000);
-    // A string, and three hashes of one field.
+    // One string, plus three hashes with a metadata record and one field each.
     expect((await infoOf(node, 'dynamo')).get('records')).to.equal('7');
     for (const key of ['b', 'c']) expect(await node.run('HKEYS', key)).to.deep.equal(['new']);
   });
 
-  it('forgets a deleted record soon while it is alone', async () => {
+  it('purges a tombstone within seconds when there are no other members', async () => {
     const node = await new SimNode(10).start();
     await node.run('SET', 'a', '1');
     await node.run('DEL', 'a');
@@ -408,7 +412,7 @@ describe('a node', () => {
     expect(info.get('tombstones_reaped')).to.equal('1');
   });
 
-  it('empties a database at once, keeps the others, and reclaims the space behind', async () => {
+  it('flushes one database immediately, keeps the others and reclaims space in the background', async () => {
     const node = await new SimNode(11).start();
     const session = node.session();
     for (let key = 0; key < 300; key += 1) await node.run('SET', `k${key}`, key);
@@ -417,7 +421,9 @@ describe('a node', () => {
     expect(await node.run('FLUSHDB')).to.equal('+OK');
     expect(await node.run('DBSIZE')).to.equal(0);
     expect(await node.run('GET', 'k1')).to.equal(null);
-    expect(await node.run('INCR', 'k1'), 'a write after the flush starts anew').to.equal(1);
+    expect(await node.run('INCR', 'k1'), 'a counter restarts from zero after the flush').to.equal(
+      1,
+    );
     node.crash('process');
     await node.start();
     expect(await node.run('DBSIZE'), 'after a crash').to.equal(1);
@@ -426,7 +432,7 @@ describe('a node', () => {
     expect(await node.run('DBSIZE')).to.equal(1);
   });
 
-  it('counts its keys right, whatever was done to them', async () => {
+  it('keeps DBSIZE accurate under random commands and crashes', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1_000_000), async (seed) => {
         const node = await new SimNode(seed).start();
@@ -465,7 +471,7 @@ describe('a node', () => {
     );
   });
 
-  it('runs an EXEC with nothing in between, and nothing of it when a watched key changed', async () => {
+  it('runs EXEC atomically, and aborts it when a watched key has changed', async () => {
     const node = await new SimNode(12).start();
     await node.run('SET', 'a', '1');
     const session = node.session();
@@ -482,7 +488,7 @@ describe('a node', () => {
     expect(await node.run('GET', 'a')).to.equal('9');
   });
 
-  it('keeps its stamps going up although the clock steps back', async () => {
+  it('keeps timestamps increasing when the clock steps back', async () => {
     const node = await new SimNode(13).start();
     const stampOf = async (): Promise<number> => {
       const context = String(await node.run('DYN.CONTEXT', 'GET', 'a'));
@@ -500,8 +506,8 @@ describe('a node', () => {
   });
 });
 
-describe('a command on many collections that are not in memory', () => {
-  it('reads some at a time, and answers with all', async () => {
+describe('a command on many uncached collections', () => {
+  it('limits concurrent collection loads and still returns the full result', async () => {
     const node = await new SimNode(1, { 'cache-bytes': '64mb' }).start();
     const keys = Array.from({ length: 450 }, (_, at) => `set${at}`);
     for (const key of keys) await node.run('SADD', key, key);

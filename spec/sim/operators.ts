@@ -1,10 +1,10 @@
 /**
- * The people who change a ring while it runs: they add machines, weigh them, send one away or give it
- * up (`removals.ts`), and do what they should not: start a copy of a data directory, point the node
- * of another ring at this one (`outsiders.ts`). What they are told is held against the layouts that
- * were adopted.
+ * Simulated operators who change a running ring. They add nodes, change weights, and decommission
+ * or remove nodes (`removals.ts`). They also make mistakes, such as starting a copy of a data
+ * directory or pointing a node of another ring at this one (`outsiders.ts`). The replies that they
+ * receive are checked against the adopted layouts.
  *
- *   agreement  what was answered with OK is in a layout; what was refused is in none
+ *   agreement  an acknowledged change appears in some layout, and a refused change in none
  */
 import type { Clients } from './clients.ts';
 import { Outsiders } from './outsiders.ts';
@@ -29,9 +29,9 @@ export class Operators {
   readonly #removals: Removals;
   readonly #outsiders: Outsiders;
   readonly #weighings: Weighing[] = [];
-  /** They were told that these leave. */
+  /** Nodes whose LEAVE has been accepted but has not finished. */
   readonly #leaving = new Set<number>();
-  /** What is to be undone; each is done once. */
+  /** Pending undo functions. Each runs at most once. */
   readonly #open = new Set<() => void>();
 
   constructor(referee: Referee, clients: Clients, hands: Hands) {
@@ -42,7 +42,7 @@ export class Operators {
     this.#outsiders = new Outsiders(referee, clients, hands);
   }
 
-  /** The answer undoes it. */
+  /** Applies a change and returns a function that undoes it. */
   strike(change: RingChange): () => void {
     switch (change.kind) {
       case 'join':
@@ -71,9 +71,9 @@ export class Operators {
     for (const undo of this.#open) undo();
   }
 
-  /** What they have been promised and is not done. */
+  /** Describes an accepted change that has not finished, if there is one. */
   lack(): string | undefined {
-    if (this.#removals.settle()) return 'a removal is under way';
+    if (this.#removals.settle()) return 'a removal is in progress';
     const [node] = this.#leaving;
     return node === undefined ? undefined : `n${node + 1} has not left`;
   }
@@ -85,7 +85,10 @@ export class Operators {
         return weights[members.indexOf(id)] === weight;
       });
       if (isSo !== (said === 'yes')) {
-        complain('agreement', `weight ${weight} was answered with ${said}, and is ${isSo}`);
+        complain(
+          'agreement',
+          `weight ${weight}: acknowledged: ${said}, present in a layout: ${isSo}`,
+        );
       }
     }
   }
@@ -143,7 +146,7 @@ export class Operators {
     });
     const isMember = (): boolean =>
       layouts.newest?.members.includes(layouts.idOf(node) ?? '') === true;
-    // The node that was asked may die before it answers: then the layout tells.
+    // The node that received LEAVE may crash before replying, so watch the layout as well.
     let wasMember = isMember();
     const look = (): void => {
       if (isKnown || !ring.isPresent(node)) return;
@@ -155,8 +158,9 @@ export class Operators {
   }
 
   /**
-   * Once it has handed over everything, its machine may go. One that was started again after it had
-   * left keeps its spare copies, because the members do not know it any more; it says so.
+   * Shuts down a leaving node once it has handed off all its data. A node that restarted after
+   * leaving keeps its redundant records, because the members no longer know it; that case is
+   * recognized by its error reply.
    */
   #seeOff(node: number): void {
     const { ring, layouts } = this.#referee;

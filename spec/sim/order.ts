@@ -1,14 +1,14 @@
 /**
- * What a connection may rely on while all is well: it reads what it has written, unless another
- * client wrote since. All is well: no fault of late, R + W > N and 2 W > N for this connection, no
- * hint of the key, no earlier write of it that ended in doubt.
+ * Checks read-your-writes consistency: a connection sees its own writes unless another client has
+ * written since. The guarantee applies only if there was no recent fault, the connection uses R + W
+ * > N and 2W > N, the key has no hints, and no earlier write to it ended as uncertain.
  */
 import { operationsIn } from './dots.ts';
 import { changedBy, shown } from './requests.ts';
 import type { History, Referee, Running } from './running.ts';
 import { roleOf } from './workload.ts';
 
-/** Until a fault that is over shows no more: verdicts, links, late frames. */
+/** Time after a fault for failure detectors and links to recover and delayed frames to arrive. */
 const settlingMs = 3000;
 
 export class OrderJudge {
@@ -20,7 +20,7 @@ export class OrderJudge {
     this.#history = history;
   }
 
-  /** `text`: what a read of the key answered. */
+  /** Checks `text`, the value that a read of `key` returned. */
   judgeRead(read: Running, key: string, text: string | undefined): void {
     const changes = this.#history.changesOf(key);
     const own = changes.filter((change) => this.#isEarlier(change, read));
@@ -30,18 +30,21 @@ export class OrderJudge {
     const lack = this.#lack(key, { read, own, last, changes, text });
     this.#referee.mark(lack === undefined ? 'own writes read' : 'own writes missed');
     if (lack !== undefined) {
-      this.#referee.complain('order', `#${id} answers ${shown(text)} and lacks ${lack}`);
+      this.#referee.complain(
+        'order',
+        `#${id} returned ${shown(text)}, which does not reflect ${lack}`,
+      );
     }
   }
 
-  /** A counter grows with every answer that a connection gets. */
+  /** Checks that the INCR replies on one connection increase. */
   judgeCount(running: Running): void {
     const { key, id } = running.operation;
     const changes = this.#history.changesOf(key);
     const last = changes.filter((change) => this.#isEarlier(change, running)).at(-1);
     if (last === undefined || !this.#isSettled(key, last, changes)) return;
     if (Number(running.reply) <= Number(last.reply)) {
-      this.#referee.complain('order', `#${id} answers ${running.reply} after ${last.reply}`);
+      this.#referee.complain('order', `#${id} returned ${running.reply} after ${last.reply}`);
     }
   }
 
@@ -70,7 +73,7 @@ export class OrderJudge {
     );
   }
 
-  /** APPEND and the like leave a value the time that it had. */
+  /** True if the written value may have expired. Commands such as APPEND keep an existing TTL. */
   #mayHaveExpired({ operation }: Running): boolean {
     const { ledger, ring } = this.#referee;
     const soonMs = ring.time.wallMs + ring.clockErrorMs;
@@ -82,7 +85,7 @@ export class OrderJudge {
       });
   }
 
-  /** What should be in the answer, and is not. */
+  /** Describes a write of this connection that is missing from the value read, if there is one. */
   #lack(
     key: string,
     seen: {

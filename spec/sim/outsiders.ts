@@ -1,9 +1,9 @@
 /**
- * Processes that have no business in the ring: a copy of a node's data directory that runs beside the
- * original, a node of another ring or of another name.
+ * Starts processes that do not belong in the ring: a clone of a node's data directory running next
+ * to the original, or a node with another ring identity or cluster name.
  *
- *   I24   nothing of theirs gets into the ring; neither of two processes of one directory takes
- *         writes once they know of each other
+ *   I24   their data never enters the ring, and neither a clone nor its original accepts writes
+ *         once they have detected each other
  */
 import { plain } from '../support/fake-ports.ts';
 import type { Clients } from './clients.ts';
@@ -13,9 +13,9 @@ import type { RingChange } from './ring-changes.ts';
 import type { Referee } from './running.ts';
 import type { SimMachine } from './sim-machine.ts';
 
-/** Both processes of a copied directory know of each other, where nothing is in their way. */
+/** Time within which a clone and its original detect each other if there are no faults. */
 const discoveredMs = 3500;
-/** The original is running again. */
+/** Delay that lets the original restart before its clone starts. */
 const copyStartsMs = 100;
 
 export class Outsiders {
@@ -29,7 +29,7 @@ export class Outsiders {
     this.#hands = hands;
   }
 
-  /** The answer takes the copy away. */
+  /** Starts a clone of the node and returns a function that removes it. */
   clone(node: number, stopped: boolean): () => void {
     const { ring, copies } = this.#referee;
     const original = ring.at(node);
@@ -73,7 +73,7 @@ export class Outsiders {
     return copy;
   }
 
-  /** Neither the copy nor the original takes a write now. */
+  /** Checks that both the clone and the original refuse writes. */
   #probe(copy: SimMachine): void {
     const { ring, mark, calmSinceMs, complain } = this.#referee;
     const original = ring.at(Number(copy.host.slice(1)) - 1);
@@ -86,7 +86,10 @@ export class Outsiders {
           const text = plain(reply);
           if (isError(text)) mark('clone refused writes');
           else if (calmSinceMs() + discoveredMs < ring.time.nowMs) {
-            complain('I24', `${machine.host} takes writes, and so does a copy of it`);
+            complain(
+              'I24',
+              `${machine.host} accepts writes while another process runs with its identity`,
+            );
           }
         },
         () => {},
@@ -94,7 +97,7 @@ export class Outsiders {
     }
   }
 
-  /** The answer takes it away. */
+  /** Starts a foreign node that tries to join, and returns a function that removes it. */
   admitStranger({ nodes, of }: RingChange & { readonly kind: 'stranger' }): () => void {
     const { ring } = this.#referee;
     const seeds = nodes.map((node) => `${ring.at(node).host}:17000`).join(' ');

@@ -1,9 +1,9 @@
-/** Edits of a key share a write, which shows only the last SETRANGE of each place. */
+/** Edits to a key are batched into one write, which keeps only the last SETRANGE at each offset. */
 import type { Ledger } from './ledger.ts';
 import { rangePlaces } from './requests.ts';
 import type { History } from './running.ts';
 
-/** Whether it is a SETRANGE, and another one of its place and its time is stored. */
+/** True if the operation is a SETRANGE and a concurrent SETRANGE at the same offset was stored. */
 export function isOverlaid(ledger: Ledger, history: History, id: number, key: string): boolean {
   const ofPlace = history.changesOf(key).filter(({ operation }) => {
     return operation.kind === 'setrange' && operation.id % rangePlaces === id % rangePlaces;

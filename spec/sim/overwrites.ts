@@ -1,12 +1,12 @@
 /**
- * Keys that hold strings and collections in turn: clients add elements and remove them, write
- * strings and dumps over them, delete the keys and set their expiries, while the ring has the
- * troubles of carts.ts. Each value is written once, so the end tells what has become of it:
+ * Workload in which keys alternate between strings and collections. Clients add and remove
+ * elements, overwrite keys with SET and RESTORE, delete them and set TTLs, under the same faults as
+ * in carts.ts. Every value is unique, so the final state shows what happened to each write:
  *
- *   C1  an acknowledged value is gone only by a write that began after it or ran beside it; where
- *       quorums overlap, none is left that was acknowledged before a SET, a DEL or its removal
- *   C2  all nodes answer the same, TYPE is that of what can be read, and a dump is there whole or not
- *   C6  a string may be hidden by a collection; a new time to live removes nothing
+ *   C1  an acknowledged value disappears only through a later or concurrent write; if quorums
+ *       overlap, no value survives a SET, DEL or removal that started after it was acknowledged
+ *   C2  all nodes give the same replies, TYPE matches the readable data, and RESTORE is atomic
+ *   C6  a collection may hide a string; setting a TTL removes nothing
  */
 import { dumped } from '../../lib/redis/rdb/dump.ts';
 import type { RdbValue } from '../../lib/redis/rdb/value.ts';
@@ -15,11 +15,11 @@ import type { SeededRandom } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';
 import type { Outcome } from './simulate.ts';
 
-/** Longer than any run. */
+/** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';
 const never = Number.POSITIVE_INFINITY;
 
-/** A dump has so many elements, and so long ones, that they are stored in two crates. */
+/** The element count and padding make a restored collection span two chunks. */
 const dumpCount = 1001;
 const padding = '.'.repeat(80);
 
@@ -27,7 +27,7 @@ const verbs = ['add', 'add', 'add', 'remove', 'SET', 'SET', 'DEL'] as const;
 
 interface Key {
   readonly name: string;
-  /** Of its collections, as TYPE answers it. */
+  /** The TYPE reply while the key holds a collection. */
   readonly type: string;
   readonly read: readonly string[];
   add(value: string): readonly string[];
@@ -49,14 +49,16 @@ const list = (name: string): Key => ({
   holding: (items) => ({ type: 'list', items }),
 });
 
-/** So many that the last write of some falls into a split: later ones would excuse its loss. */
+/**
+ * Enough keys that some get their last write during a partition. Later writes would mask a loss.
+ */
 const keys = [...[...'abcde'].map(hash), ...[...'fghij'].map(list)];
 
-/** Empty at first, and only written by `Writers.emptyByHalf`. */
+/** Keys that start empty and are written only by `emptyAtStaleOwner`. */
 const quietKeys = [...[...'klm'].map(hash), ...[...'nop'].map(list)];
 const allKeys = [...keys, ...quietKeys];
 
-/** After so long a node that is cut off decides for itself. */
+/** Time after which a partitioned node coordinates writes itself. */
 const aloneMs = 3000;
 
 interface Write {
@@ -64,9 +66,11 @@ interface Write {
   readonly verb: (typeof verbs)[number] | 'RESTORE';
   readonly value: string;
   readonly fromMs: number;
-  /** When it was acknowledged. */
+  /** When the write was acknowledged, or Infinity if it never was. */
   untilMs: number;
-  /** A dump has one element that counts as added by itself, and that clients remove. */
+  /**
+   * The RESTORE that added this element. One element per dump is tracked so clients can remove it.
+   */
   readonly dump?: Write;
 }
 
@@ -116,8 +120,8 @@ class Writers {
   }
 
   /**
-   * A node misses the first element of some keys and gets the second. Then it is cut off, and its
-   * client removes the second: the last one that this node knows.
+   * Makes a node miss the first element of some keys and receive the second. The node is then
+   * partitioned and its client removes the second element, which is the only one that it knows of.
    */
   async emptyByHalf(): Promise<void> {
     const errands = this.#errands;
@@ -172,7 +176,8 @@ class Writers {
 
   #judgeKey(key: Key, shown: Shown): string[] {
     const there = valuesOf(key, shown);
-    if (there === undefined) return [`C2: ${key.name} answers ${JSON.stringify(shown)}`];
+    if (there === undefined)
+      return [`C2: inconsistent replies for ${key.name}: ${JSON.stringify(shown)}`];
     const writes = this.#writes.filter((write) => write.key === key.name);
     const failures: string[] = [];
     for (const write of writes.filter(({ verb }) => verb !== 'remove' && verb !== 'DEL')) {
@@ -183,7 +188,8 @@ class Writers {
           failures.push(`C2: ${count} elements of ${JSON.stringify(write)}`);
         }
         const by = this.#errands.doQuorumsOverlap && others.find((one) => mustCover(one, write));
-        if (by) failures.push(`C1: ${JSON.stringify(write)} is back; ${JSON.stringify(by)}`);
+        if (by)
+          failures.push(`C1: ${JSON.stringify(write)} survived the later ${JSON.stringify(by)}`);
         continue;
       }
       const isHidden = write.verb === 'SET' && shown.type === key.type;
@@ -203,7 +209,7 @@ function wordsOf(key: Key, { verb, value }: Write): readonly Word[] {
   return [verb, key.name, 0, dumped(key.holding([...values, `${value}+`])), 'REPLACE'];
 }
 
-/** undefined: the answers contradict each other. */
+/** Returns the key's values, or undefined if the replies contradict each other. */
 function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[] | undefined {
   if (!Array.isArray(elements)) {
     return type === '+string' && isWrongType(elements) && !isWrongType(text) ? [text] : undefined;
@@ -212,11 +218,14 @@ function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[]
   return type === key.type && isWrongType(text) ? elements : undefined;
 }
 
-/** The removal of its last element ends a key, with a string that the collection has hidden. */
+/**
+ * True if `later` may have removed the value of `write`. Removing the last element deletes the key,
+ * including any string that the collection was hiding.
+ */
 function mayCover(later: Write, write: Write): boolean {
   const isOfOther = later.verb === 'remove' && write.verb !== 'SET' && later.value !== write.value;
   if (later.verb === 'add' || isOfOther) return false;
-  // Of a string and another string or a tombstone beside it, the higher stamp shows.
+  // Between a string and a concurrent string or tombstone, the higher timestamp wins.
   return later.untilMs > write.fromMs - (write.verb === 'SET' ? aheadMs : 0);
 }
 

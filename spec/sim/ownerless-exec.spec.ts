@@ -1,9 +1,9 @@
-/** A transaction with a key whose owners are all down, which a fallback takes. */
+/** A transaction that writes, through a fallback node, a key whose owners are all down. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-describe('a transaction with a SET of a key without owners', () => {
-  it('does not keep its own scripts from their keys', async () => {
+describe('a transaction that sets a key whose owners are all down', () => {
+  it('does not block its own script from locking another key', async () => {
     const ring = await new SimRing(63, { nodes: 5 }).found();
     const keyWith = async (fits: (owners: string) => boolean): Promise<string> => {
       for (let at = 0; at < 1000; at += 1) {

@@ -1,15 +1,15 @@
-/** Elements that clients take out of keys, while the nodes between the key and the client die. */
+/** Delivery of popped elements when the coordinator or the client's node fails before the reply. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
 import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
-/** From the request to the answer it takes about 5 ms. */
+/** Fault times that span a pop, which takes about 5 ms. */
 const delaysMs = [0, 1, 2, 3, 4, 5];
 const directives = { 'request-timeout-ms': '500' };
-/** The others take the node for down, and clients are served again. */
+/** Time for peers to mark a crashed node as down and resume serving. */
 const downMs = 1000;
-/** In which an element that has not got to its client is back. */
+/** Time within which an undelivered element is requeued. */
 const backMs = 6000;
 
 const isOnceAtMost = (left: readonly string[]): boolean => ['', 'job'].includes(left.join());
@@ -21,26 +21,26 @@ async function returnedIn(ring: SimRing): Promise<number> {
 }
 
 interface Roles {
-  /** The node that decides on the key. */
+  /** The coordinator of the key. */
   readonly first: number;
   readonly other: number;
 }
 
 const cases: readonly (readonly [string, (roles: Roles) => readonly [at: number, dies: number]])[] =
   [
-    ['the node of the client dies', ({ other }) => [other, other]],
-    ['the first owner of the key dies', ({ first, other }) => [other, first]],
-    ['a node that is both dies', ({ first }) => [first, first]],
+    ["the client's node crashes", ({ other }) => [other, other]],
+    ['the coordinator crashes', ({ first, other }) => [other, first]],
+    ["the client's node is the coordinator and crashes", ({ first }) => [first, first]],
   ];
 
-describe('an element on its way to its client', () => {
+describe('unacknowledged pops', () => {
   let ring: SimRing;
   before(async () => {
     ring = await new SimRing(43, { nodes: 3, directives }).found();
   });
 
   for (const [what, roles] of cases) {
-    it(`is not lost when ${what}`, async () => {
+    it(`does not lose a popped element when ${what}`, async () => {
       const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
       const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
       const [at, dies] = roles({ first, other });
@@ -58,7 +58,8 @@ describe('an element on its way to its client', () => {
         await ring.time.run(ring.start(dies));
         await ring.time.advance(backMs);
         const left = await ring.run(witness, 'LRANGE', 'queue', 0, -1);
-        // Its node may die behind the answer, before the owners hear of it: then it is there again.
+        // If the client's node crashes after replying but before confirming, the element is
+        // requeued.
         if (got === '*nil') expect(left, `after ${delayMs} ms`).to.deep.equal(['job']);
         else {
           expect(got, `after ${delayMs} ms`).to.deep.equal(['queue', 'job']);
@@ -70,7 +71,7 @@ describe('an element on its way to its client', () => {
     });
   }
 
-  it('is not lost when the first owner dies, and the others before they put it back', async () => {
+  it('does not lose an element when the coordinator and then the other owners crash', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, ...others] = owners.map((name) => Number(name.slice(1)) - 1);
     for (const delayMs of [0.5, 1, 1.5, 2, 3]) {
@@ -92,7 +93,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is not lost when its removal is stored, and no other owner has heard of it', async () => {
+  it('does not lose an element whose removal was stored only on the crashed coordinator', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, ...others] = owners.map((name) => Number(name.slice(1)) - 1);
     const [witness = 0] = others;
@@ -116,7 +117,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('stays with its client when the first owner dies while it hears of that', async () => {
+  it('does not requeue a delivered element when the coordinator crashes during confirmation', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     for (let tenths = 0; tenths <= 16; tenths += 2) {
@@ -133,7 +134,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is not lost when all nodes die', async () => {
+  it('requeues an undelivered element after all nodes crash', async () => {
     for (const delayMs of delaysMs) {
       await ring.run(0, 'RPUSH', 'queue', 'job');
       const session = ring.session(0);
@@ -147,7 +148,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('goes back once, however long its first owner is down', async () => {
+  it('requeues an element only once when its coordinator returns after a long outage', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', 'queue', 'job', 'next');
@@ -164,7 +165,7 @@ describe('an element on its way to its client', () => {
     expect(await ring.run(first, 'LLEN', 'queue')).to.equal(0);
   });
 
-  it('goes back with all that were taken in its turn, when their first owner is gone', async () => {
+  it('requeues every element of a batch of pops after the coordinator crashes', async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const jobs = Array.from({ length: 10 }, (_, at) => `job${at}`);
@@ -182,7 +183,7 @@ describe('an element on its way to its client', () => {
     await ring.time.advance(backMs);
   });
 
-  it('does not go back into a database that was flushed since', async () => {
+  it('does not requeue an element into a database that has since been flushed', async () => {
     await ring.run(0, 'RPUSH', 'queue', 'job');
     const session = ring.session(0);
     session.parcels = [];
@@ -192,7 +193,7 @@ describe('an element on its way to its client', () => {
     expect(await ring.run(1, 'DBSIZE')).to.equal(0);
   });
 
-  it('comes once, while one node after the other stops and starts', async () => {
+  it('delivers no element twice during a rolling restart', async () => {
     const got: string[] = [];
     const answers: PromiseLike<unknown>[] = [];
     let isOver = false;
@@ -226,7 +227,7 @@ describe('an element on its way to its client', () => {
     expect(twice).to.deep.equal([]);
   });
 
-  it('comes once if the node of its client stops before an owner has heard of that', async () => {
+  it("does not requeue a delivered element when the client's node stops before confirming it", async () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'last')) as readonly string[];
     const [, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', 'last', 'job');
@@ -240,14 +241,14 @@ describe('an element on its way to its client', () => {
     expect(await ring.run(other, 'LRANGE', 'last', 0, -1)).to.deep.equal([]);
   });
 
-  it('comes once, however long an owner stands still or is cut off that may keep it', async () => {
+  it('delivers each element exactly once when an owner is paused or partitioned', async () => {
     const others = (node: number): readonly number[] => [0, 1, 2].filter((one) => one !== node);
     const ways = {
-      'stands still': (node: number) => {
+      'is paused': (node: number) => {
         ring.pause(node);
         return () => ring.resume(node);
       },
-      'is cut off': (node: number) => {
+      'is partitioned': (node: number) => {
         for (const other of others(node)) {
           ring.cut(node, other);
           ring.cut(other, node);
@@ -278,7 +279,7 @@ describe('an element on its way to its client', () => {
         end();
         await ring.time.advance(backMs);
         got.push(...((await ring.run(at, 'LRANGE', 'queue', 0, -1)) as readonly string[]));
-        // Where the first owner is away, its clients get errors.
+        // Some pops return errors while the coordinator is unreachable.
         const had = got.filter((job) => job.startsWith('job'));
         expect(had.sort(), `n${away + 1} ${what}`).to.deep.equal(jobs.toSorted());
         await ring.run(at, 'DEL', 'queue');
@@ -286,7 +287,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('comes once, in whichever moment the cut of its first owner ends', async () => {
+  it("does not requeue a delivered element, whenever the coordinator's partition heals", async () => {
     const [name = ''] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
     const first = Number(name.slice(1)) - 1;
     const others = [0, 1, 2].filter((node) => node !== first);
@@ -303,7 +304,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('brings the expiry of its key back with it, and stays away once that has passed', async () => {
+  it("restores the key's TTL on requeue, and drops the element if the key has expired", async () => {
     const keys = ring.present.flatMap((node) => [`lasting ${node}`, `brief ${node}`]);
     for (const [at, key] of keys.entries()) {
       const node = Math.floor(at / 2);
@@ -321,7 +322,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is back when its client has stopped waiting, and counted once, at one node too', async () => {
+  it('requeues and counts an element once when a blocked client disconnects', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {
         const before = await returnedIn(among);
@@ -337,7 +338,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('stays away when a client that does not wait has left before the answer', async () => {
+  it('does not requeue a non-blocking pop whose client disconnects before the reply', async () => {
     for (const among of [ring, await new SimRing(44, { nodes: 1 }).found()]) {
       for (const node of among.present) {
         await among.run(node, 'SADD', 'tickets', 'a');
@@ -352,7 +353,7 @@ describe('an element on its way to its client', () => {
     }
   });
 
-  it('is back, or comes once, while its key gets other owners', async () => {
+  it('delivers or requeues each element exactly once while a node joins', async () => {
     const growing = await new SimRing(5, { nodes: 3, machines: 4, directives }).found();
     const joined = growing.join(3, [0]);
     const keys = Array.from({ length: 10 }, (_, at) => `queue${at}`);
@@ -379,7 +380,7 @@ describe('an element on its way to its client', () => {
     expect(had.filter((job) => job.startsWith('job')).sort()).to.deep.equal(jobs.sort());
   });
 
-  it('comes once, or stays, for a client at the node that has left a ring of two', async () => {
+  it('neither loses nor duplicates elements for clients blocked on a node that has left', async () => {
     const two = await new SimRing(6, { nodes: 2, directives }).found();
     const keys = ['a', 'b', 'c', 'd'];
     const had: string[] = [];
@@ -390,14 +391,14 @@ describe('an element on its way to its client', () => {
     }
     await two.run(0, 'DYN.RING', 'LEAVE', 'n2');
     const isOver = async () => (await two.info(0)).get('ring_transition') === '0';
-    await two.until(isOver, 60_000, 'the change is over');
+    await two.until(isOver, 60_000, 'the layout change has finished');
     for (const key of keys) await two.run(0, 'RPUSH', key, `${key}1`, `${key}2`);
     await two.time.advance(backMs);
     for (const key of keys) had.push(...((await two.run(0, 'LRANGE', key, 0, -1)) as string[]));
     expect(had.sort()).to.deep.equal(keys.flatMap((key) => [`${key}1`, `${key}2`]));
   });
 
-  it('is not there again for an owner that stood still while it was taken', async () => {
+  it('does not show a popped element again when its paused coordinator resumes', async () => {
     const five = await new SimRing(11, { nodes: 5 }).found();
     const keys: string[] = [];
     for (let at = 0; keys.length < 40; at += 1) {
@@ -419,7 +420,7 @@ describe('an element on its way to its client', () => {
       await five.time.advance(5);
       const found = keys.map(async (key) => five.begin(2, five.session(2), 'ZRANGE', key, 0, -1));
       const there = (await five.time.run(Promise.all(found))) as readonly (readonly string[])[];
-      expect(there.flat(), `${round * 5} ms after it goes on`).to.deep.equal([]);
+      expect(there.flat(), `${round * 5} ms after resuming`).to.deep.equal([]);
     }
   });
 });

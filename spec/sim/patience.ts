@@ -1,15 +1,15 @@
 /**
- * A few seeds take minutes, with little to do: long enough for a ring to forget what was deleted or
- * has expired, and for a node that was away meanwhile to bring it back. Keys are written, deleted,
- * left alone, written again. One of these happens on the way:
+ * Long-running plans with few operations. They last several minutes, long enough for the ring to
+ * purge deleted and expired keys and for a stale node to resurrect them. Keys are written, deleted,
+ * left idle and written again, under one of these scenarios:
  *
- *   absent   a node is down while keys are deleted
- *   apart    two nodes cannot reach each other, and everybody else can: hints wait
- *   stranded as apart, and one of the two misses the first writes: hints of values wait
- *   late     requests arrive again long after they were sent
- *   back     a node gets back its disk of before they were deleted
- *   early    the clock of a node runs an hour ahead for a while, and keys expire in minutes
- *   calm     nothing
+ *   absent    a node is down while keys are deleted
+ *   apart     the link between two nodes is cut, so hints stay undelivered
+ *   stranded  like apart, but one of the two also misses the first writes, so hints hold values
+ *   late      duplicate requests arrive long after they were sent
+ *   back      a node is restored from a backup taken before the deletes
+ *   early     a node's clock runs an hour ahead, while keys expire within minutes
+ *   calm      no faults
  */
 import { noChaos } from './chaos-transport.ts';
 import type { Action, Plan } from './plan.ts';
@@ -33,11 +33,11 @@ const quorums = [
   [2, 1, 1],
   [3, 1, 3],
 ] as const;
-/** No message is taken after a minute. */
+/** Stays below one minute, after which nodes reject a message as too old. */
 const lateMsMax = 50_000;
-/** More siblings than a version vector may have actors before some are forgotten. */
+/** Enough concurrent writes to trigger version vector pruning. */
 const crowd = 12;
-/** Longer than a ring takes to forget. */
+/** A TTL longer than the ring takes to purge a record. */
 const minutesMs = 200_000;
 
 export function patientPlan(seed: number): Plan {

@@ -1,24 +1,23 @@
-/** What the people at a simulated ring have in common: what they can do, and ask. */
+/** Helpers shared by the simulated operators: process control and admin commands. */
 import type { Referee } from './running.ts';
 
-/** What they can do to processes. */
 export interface Hands {
   kill(node: number): void;
   start(node: number): void;
   stop(node: number, next: () => void): void;
 }
 
-/** What DYN.RING STATUS answers. */
+/** The reply to DYN.RING STATUS. */
 export interface Status {
   readonly version: number;
   readonly transition: number;
   readonly members: readonly Readonly<Record<'id' | 'name' | 'state', string>>[];
 }
 
-/** Written by nobody: the judges know no operation of this number. */
+/** A value that no client operation writes, so the checkers report it if it enters the ring. */
 export const poison = Buffer.from('v99999999.');
 
-/** DYN.RING at a node that can answer. */
+/** Sends a DYN.RING subcommand. Does nothing if the node is down or has left. */
 export function askRing(
   referee: Referee,
   node: number,
@@ -28,7 +27,7 @@ export function askRing(
   ask(referee, node, ['DYN.RING', ...words], heard);
 }
 
-/** Any command at a node that can answer. */
+/** Sends a command as an operator. Does nothing if the node is down or has left. */
 export function ask(
   { ring, complain }: Referee,
   node: number,

@@ -1,6 +1,7 @@
 /**
- * Connections of one node send commands on keys of their own without waiting, while other nodes
- * stand still, restart, join or leave. A single node is then given the same, one after another.
+ * Differential test for pipelining. Connections to one node pipeline commands on disjoint keys
+ * while other nodes pause, restart, join or leave. The same commands are then run sequentially on a
+ * single node and the replies are compared.
  */
 import { nothing } from '../../lib/base/later.ts';
 import { pause, type Random } from '../../lib/base/runtime/ports.ts';
@@ -12,7 +13,9 @@ const sendingMs = 1500;
 const everyMs = 20;
 const connections = 3;
 
-/** `K` and `L` are two keys with one hash tag, `N` is a new number, `M` one of four members. */
+/**
+ * Placeholders: `K` and `L` are keys with the same hash tag, `N` is a unique number, `M` is 0 to 3.
+ */
 const vocabularies: readonly string[] = [
   'SET K N, SET K N, SET K N, SET K N, GET K',
   'SET K N, GET K, INCR K, INCR K, APPEND K 0, DEL K, SET K N NX, GETSET K N, EXISTS K',
@@ -30,14 +33,14 @@ function standStill(ring: SimRing, node: number): void {
   ring.time.timers().after(640, () => ring.resume(node));
 }
 
-/** None of them is a failure: no node is called down. */
+/** Disturbances that are mild enough for no node to be marked down. */
 const events: Readonly<Record<string, (ring: SimRing) => unknown>> = {
   nothing,
-  'one stands still': (ring) => standStill(ring, 1),
-  'two stand still': (ring) => [1, 2].map((node) => standStill(ring, node)),
-  'one restarts': (ring) => ring.stop(1).then(() => ring.start(1)),
-  'one joins': (ring) => ring.join(4, ring.present),
-  'one leaves': (ring) => ring.begin(0, ring.session(0), 'DYN.RING', 'LEAVE', 'n2'),
+  'one node pauses': (ring) => standStill(ring, 1),
+  'two nodes pause': (ring) => [1, 2].map((node) => standStill(ring, node)),
+  'a node restarts': (ring) => ring.stop(1).then(() => ring.start(1)),
+  'a node joins': (ring) => ring.join(4, ring.present),
+  'a node leaves': (ring) => ring.begin(0, ring.session(0), 'DYN.RING', 'LEAVE', 'n2'),
 };
 
 interface Sent {
@@ -68,7 +71,7 @@ async function send(ring: SimRing, random: SeededRandom, name: string): Promise<
   return sent;
 }
 
-/** The first reply of each connection that a single node would not have given. */
+/** Returns, for each connection, the first reply that differs from a single node's. */
 export async function differencesOf(seed: number): Promise<readonly string[]> {
   const random = stream(seed, 'pipelines');
   const wayMs = random.pick([1, 5, 20]);
@@ -76,7 +79,7 @@ export async function differencesOf(seed: number): Promise<readonly string[]> {
   const delayMs = (network: Random): number => network.below(200 * mostMs) / 100;
   const options = { nodes: 4, machines: 5, directives: { partitions: '16' }, network: { delayMs } };
   const ring = await new SimRing(seed, options).found();
-  // Step by step, or it would be a silence.
+  // Raise the latency gradually, because a sudden jump would look like an unresponsive peer.
   for (; mostMs < wayMs; mostMs += 4) await ring.time.advance(100);
   const all = Object.entries(events);
   const [what, happen] = all[seed % all.length] ?? ['nothing', nothing];

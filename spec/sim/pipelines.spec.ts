@@ -1,10 +1,10 @@
-/** What one connection sends without waiting, over a network on which messages take any time. */
+/** Ordering of pipelined commands on a network with random delays. */
 import { expect } from 'chai';
 import { differencesOf } from './pipeline-runs.ts';
 import { SimRing } from './sim-ring.ts';
 
-describe('commands on a collection as a whole, one behind the other,', () => {
-  it('are decided in their order, whichever has heard of all elements first', async () => {
+describe('pipelined commands on a whole collection', () => {
+  it('execute in request order, even if their quorum reads finish out of order', async () => {
     const ring = await new SimRing(3, {
       nodes: 3,
       network: { delayMs: (random) => 1 + random.below(100) },
@@ -29,7 +29,7 @@ describe('commands on a collection as a whole, one behind the other,', () => {
 });
 
 describe('a connection that tracks its contexts', () => {
-  it('sees its own writes by commands that track nothing', async () => {
+  it('sees its own pipelined writes through commands that do not track contexts', async () => {
     const ring = await new SimRing(3, { nodes: 1 }).found();
     const connection = ring.connect(0);
     const lines = ['DYN.CONTEXT TRACK ON', 'SET k a', 'SET k bb', 'STRLEN k', 'DEL k', 'EXISTS k'];
@@ -38,12 +38,12 @@ describe('a connection that tracks its contexts', () => {
   });
 });
 
-describe('pipelines over a ring in which nothing fails', () => {
+describe('pipelines in a ring without failures', () => {
   const first = Number(process.env['PIPELINES_FROM'] ?? 1);
   const runs = Number(process.env['PIPELINES'] ?? 12);
 
   for (let seed = first; seed < first + runs; seed += 1) {
-    it(`are answered as by a single node: run ${seed}`, async () => {
+    it(`get the same replies as on a single node: seed ${seed}`, async () => {
       const repeated = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.spec.ts`;
       expect(await differencesOf(seed), repeated).to.deep.equal([]);
     });

@@ -1,7 +1,8 @@
 /**
- * What a seed stands for: the ring, the load, the faults, each with its time, all drawn before the
- * run begins, so that a run can be repeated, and made smaller, from the plan alone. Each seed has
- * only some kinds of faults (a swarm): all at once would hide one another.
+ * Derives a simulation plan from a seed: the ring configuration, the operations and the faults,
+ * with their times. Everything is generated up front, so a run can be repeated and shrunk from its
+ * plan alone. Each seed enables only some kinds of fault (swarm testing), because faults can mask
+ * each other.
  */
 import type { Chaos } from './chaos-transport.ts';
 import { noChaos } from './chaos-transport.ts';
@@ -18,13 +19,13 @@ import {
   weighted,
 } from './workload.ts';
 
-/** What machines, disks and networks do. */
+/** A machine, disk or network fault. */
 export type Harm =
   | { readonly kind: 'crash' | 'stop' | 'pause'; readonly nodes: readonly number[] }
-  /** A clean stop, a start, and a crash soon after it. */
+  /** A clean restart, followed shortly by a crash. */
   | { readonly kind: 'relapse'; readonly nodes: readonly number[]; readonly afterMs: number }
   | { readonly kind: 'power'; readonly nodes: readonly number[] }
-  /** One way, or both, between the nodes of `nodes` and those of `others`. */
+  /** Cuts the links from `nodes` to `others`, and the reverse links unless `oneWay` is set. */
   | {
       readonly kind: 'cut';
       readonly nodes: readonly number[];
@@ -44,16 +45,16 @@ export type Harm =
       readonly outcome: 'keep' | 'lose';
     }
   /**
-   * A backup is taken, of the running process or after a clean stop; in the end the process is killed,
-   * and the backup takes the place of what is on the disk.
+   * Takes a backup, either live or after a clean stop. When the fault ends, the process is killed
+   * and its disk is replaced with the backup.
    */
   | { readonly kind: 'restore'; readonly nodes: readonly number[]; readonly stopped: boolean }
-  /** So many reads fail. */
+  /** The next `count` disk reads fail. */
   | { readonly kind: 'failing-reads'; readonly nodes: readonly number[]; readonly count: number }
   | { readonly kind: 'full-disk'; readonly nodes: readonly number[]; readonly roomBytes: number }
   /**
-   * The process is killed; when it comes back something is gone (disk-faults.ts): all its records,
-   * one of them, or a bit of it, one of its last batches, or the very last ones.
+   * Kills the process and damages its disk (disk-faults.ts). The node loses all records, one
+   * record, one recent batch or the tail of its log, or has one bit flipped.
    */
   | { readonly kind: Damage; readonly nodes: readonly number[] };
 
@@ -62,18 +63,18 @@ export type HarmKind = Harm['kind'];
 
 export interface Action {
   readonly atMs: number;
-  /** Until what was done is undone. */
+  /** Time until the fault is reverted. */
   readonly forMs: number;
   readonly fault: Fault;
 }
 
 export interface Plan {
   readonly seed: number;
-  /** Those that found the ring; `join` brings more. */
+  /** Number of initial members. `join` actions add more. */
   readonly nodes: number;
   readonly partitions: number;
   readonly quorum: readonly [n: number, r: number, w: number];
-  /** R and W come from `quorum-db`. */
+  /** If true, R and W are configured through `quorum-db`. */
   readonly quorumByDb: boolean;
   readonly strict: boolean;
   readonly siblingLimit: number;
@@ -83,9 +84,9 @@ export interface Plan {
   readonly drifts: readonly number[];
   readonly chaos: Chaos;
   readonly durationMs: number;
-  /** Keys that were written before, on all owners, and are left alone. */
+  /** Number of keys that are written to all owners before the run and never modified. */
   readonly coldKeys: number;
-  /** By the number of the client; those that are not there have nothing special. */
+  /** Settings by client index. Clients without an entry use the defaults. */
   readonly clients: readonly ClientTraits[];
   readonly operations: readonly Operation[];
   readonly actions: readonly Action[];
@@ -105,7 +106,7 @@ const quorums = [
   [4, 2, 3],
 ] as const;
 
-/** How often each kind of fault strikes in a run that has it, times what the seed draws. */
+/** Relative frequency of each enabled kind of fault. Each seed scales it by a random factor. */
 const faultWeights: { readonly [kind in HarmKind]: number } = {
   crash: 3,
   stop: 2,
@@ -145,7 +146,7 @@ export function planOf(seed: number): Plan {
   const skewed = random.chance(0.5);
   const flushes = random.chance(0.08);
   const scans = random.chance(0.2);
-  // With an owner in every node no partition goes anywhere.
+  // If every node is an owner, no partition ever moves.
   const mayBe = shape.swings === undefined ? quorums : quorums.filter(([n]) => n < nodes);
   const quorum = random.pick(mayBe);
   return {
@@ -178,7 +179,7 @@ export function planOf(seed: number): Plan {
   };
 }
 
-/** Machines that take part at some time, or are asked for. */
+/** Returns the number of machines that the plan needs, including joiners and request targets. */
 export function machinesOf({ nodes, actions, operations }: Plan): number {
   const joiners = actions.flatMap(({ fault }) => {
     if (fault.kind === 'remove') return fault.heir ?? [];

@@ -1,6 +1,6 @@
 /**
- * Plants a mutant: a copy of lib/ and spec/ in a temporary directory, one place in it changed. The
- * code under test needs no switches for faults, and an old patch that no longer fits is an error.
+ * Applies a mutant to a temporary copy of lib/ and spec/, so the production code needs no switches
+ * for deliberate bugs. An edit that no longer matches the source is an error.
  */
 import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,9 @@ export async function plantMutant(
 ): Promise<Planted> {
   const mutant = among.find((row) => row.name === name);
   if (mutant === undefined) {
-    throw new Error(`no mutant ${name}: ${among.map((row) => row.name).join(', ')}`);
+    throw new Error(
+      `unknown mutant ${name}; available: ${among.map((row) => row.name).join(', ')}`,
+    );
   }
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-mutant-'));
   const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
@@ -44,7 +46,7 @@ async function plant(
   const path = join(directory, file);
   const source = await readFile(path, 'utf8');
   if (source.split(find).length !== 2) {
-    throw new Error(`mutant ${name}: ${file} must hold exactly once: ${find}`);
+    throw new Error(`mutant ${name}: ${file} must contain this text exactly once: ${find}`);
   }
   await writeFile(
     path,

@@ -1,4 +1,4 @@
-/** Publish and subscribe over a ring: the real nodes over a simulated world. */
+/** Pub/sub across real nodes on a simulated network. */
 import { expect } from 'chai';
 import type { Session } from '../../lib/commands/session/session.ts';
 import { SimRing } from './sim-ring.ts';
@@ -25,14 +25,14 @@ function range(from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, at) => String(from + at));
 }
 
-describe('publish and subscribe over a simulated ring', () => {
-  it('reaches every subscriber of every node once, in order, from the confirmation on', async () => {
+describe('pub/sub in a ring', () => {
+  it('delivers each message once and in order to confirmed subscribers on every node', async () => {
     const ring = await new SimRing(1, { nodes: 3 }).found();
     const subscribers: Subscriber[] = [];
     for (const node of [0, 1, 2]) {
       subscribers.push(await subscribed(ring, node, 'SUBSCRIBE', 'news'));
       expect(await ring.run((node + 1) % 3, 'PUBLISH', 'news', 'first')).to.equal(node + 1);
-      // A message that is still on its way may reach the next subscriber too.
+      // Wait, because an in-flight message could also reach the next subscriber.
       await ring.time.advance(100);
     }
     subscribers.push(await subscribed(ring, 1, 'PSUBSCRIBE', 'n*'));
@@ -54,7 +54,7 @@ describe('publish and subscribe over a simulated ring', () => {
     }
   });
 
-  it('keeps what is published at the same node before the subscription is confirmed', async () => {
+  it('delivers a message published on the same node before the subscription is confirmed', async () => {
     const ring = await new SimRing(1, { nodes: 3 }).found();
     const session = ring.session(0);
     const confirmed = ring.begin(0, session, 'SUBSCRIBE', 'news');
@@ -65,7 +65,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(textsFor(ring, { node: 0, session })).to.deep.equal(['at once']);
   });
 
-  it('counts subscribers of the whole ring, and forgets those that have left', async () => {
+  it('counts subscribers across the ring and drops those that disconnect', async () => {
     const ring = await new SimRing(2, { nodes: 3 }).found();
     const { session } = await subscribed(ring, 0, 'SUBSCRIBE', 'a', 'b');
     await subscribed(ring, 1, 'SUBSCRIBE', 'a');
@@ -81,7 +81,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(await ring.run(2, 'PUBLISH', 'b', 'x')).to.equal(1);
   });
 
-  it('keeps no channel of a member that has died and was removed', async () => {
+  it('drops the channels of a member that crashed and was removed', async () => {
     const ring = await new SimRing(5, { nodes: 4, directives: { partitions: '16' } }).found();
     await subscribed(ring, 1, 'SUBSCRIBE', 'both');
     await subscribed(ring, 3, 'SUBSCRIBE', 'both', 'its own');
@@ -90,12 +90,12 @@ describe('publish and subscribe over a simulated ring', () => {
     ring.crash(3, 'process');
     ring.leave(3);
     const removes = async () => (await ring.run(0, 'DYN.RING', 'REMOVE', 'n4')) === '+OK';
-    await ring.until(removes, 30_000, 'it is removed');
-    await ring.until(() => !kept().includes('its own'), 30_000, 'its channel is forgotten');
+    await ring.until(removes, 30_000, 'the member is removed');
+    await ring.until(() => !kept().includes('its own'), 30_000, "the member's channel is dropped");
     expect(await ring.run(0, 'PUBLISH', 'both', 'x')).to.equal(1);
   });
 
-  it('confirms at once what a client is subscribed to already', async () => {
+  it('confirms a repeated subscription without counting it twice', async () => {
     const ring = await new SimRing(8, { nodes: 3 }).found();
     const { session } = await subscribed(ring, 0, 'SUBSCRIBE', 'news');
     for (const again of ['SUBSCRIBE', 'SSUBSCRIBE', 'SSUBSCRIBE']) {
@@ -104,7 +104,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(await ring.run(1, 'PUBSUB', 'NUMSUB', 'news')).to.deep.equal(['news', 1]);
   });
 
-  it('goes on within a second after a node returns, and waits for none that is down', async () => {
+  it('subscribes while a node is down, and delivers from that node a second after it returns', async () => {
     const ring = await new SimRing(3, { nodes: 3 }).found();
     const listener = await subscribed(ring, 0, 'SUBSCRIBE', 'news');
     ring.crash(2, 'process');
@@ -118,7 +118,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect([listener, other].map((one) => textsFor(ring, one))).to.deep.equal([['back'], ['back']]);
   });
 
-  it('loses nothing that scripts publish at a node that has just joined', async () => {
+  it('delivers every message that scripts publish on a newly joined node', async () => {
     for (const seed of [1, 2, 3]) {
       const options = { nodes: 3, machines: 4, directives: { partitions: '16' } };
       const ring = await new SimRing(seed, options).found();
@@ -136,7 +136,7 @@ describe('publish and subscribe over a simulated ring', () => {
     }
   });
 
-  it('sends nothing twice and nothing out of order while links break', async () => {
+  it('neither duplicates nor reorders messages while links break', async () => {
     const ring = await new SimRing(4, { nodes: 3 }).found();
     const subscribers = [0, 1, 2].map((node) => subscribed(ring, node, 'SUBSCRIBE', 'news'));
     const listeners = await Promise.all(subscribers);
@@ -167,9 +167,9 @@ describe('publish and subscribe over a simulated ring', () => {
     }
   });
 
-  it('tells each keyspace event once, wherever one listens, and expiry by one node', async () => {
+  it('delivers each keyspace event, including expiry, once to subscribers on every node', async () => {
     const ring = await new SimRing(5, { nodes: 3 }).found();
-    // At one node alone, as applications do that set it themselves.
+    // Configure only one node, as an application that sets this itself would.
     await ring.run(1, 'CONFIG', 'SET', 'notify-keyspace-events', 'E$gx');
     await ring.time.advance(50);
     const listeners: Subscriber[] = [];
@@ -191,7 +191,7 @@ describe('publish and subscribe over a simulated ring', () => {
     }
   });
 
-  it('tells clients that keep what they have read of changes by any node', async () => {
+  it('sends invalidations to tracking clients for writes through any node', async () => {
     const ring = await new SimRing(6, { nodes: 3 }).found();
     const session = ring.session(0);
     const reader = { node: 0, session };
@@ -216,7 +216,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(ring.at(0).messagesTo(session)).to.have.lengthOf(4);
   });
 
-  it('tells them what batches and scripts have read, whichever node ran those', async () => {
+  it('tracks keys read by transactions and scripts, whichever node executes them', async () => {
     const ring = await new SimRing(8, { nodes: 3 }).found();
     const session = ring.session(0);
     const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
@@ -238,7 +238,7 @@ describe('publish and subscribe over a simulated ring', () => {
     expect(told.sort()).to.deep.equal([...keys, ...keys].sort());
   });
 
-  it('keeps the order of a client whose scripts and batches run at other nodes', async () => {
+  it("keeps a client's publish order when its scripts and transactions run on other nodes", async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
     const listeners = await Promise.all(
       [0, 1, 2].map((node) => subscribed(ring, node, 'SUBSCRIBE', 'news')),

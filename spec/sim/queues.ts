@@ -1,13 +1,14 @@
 /**
- * Queues that are filled and emptied through all nodes, as lists, sets, sorted sets and streams,
- * while links are cut, nodes crash, pause, restart, join and leave, and one of them loses rows.
- * Each element is added once, so the end tells what has become of it:
+ * Queue workload. Clients push and pop through all nodes, using lists, sets, sorted sets and
+ * streams, while links are cut, nodes crash, pause, restart, join and leave, and one node loses
+ * rows. Every element is unique, so the final state shows what happened to it:
  *
- *   C1  an element whose addition was acknowledged is there, or a client was given it
- *   C2  all nodes answer the same, and the length is that of what can be read
- *   C3  while nothing fails each element is given out once; else once by each side at worst
+ *   C1  an acknowledged element is either still queued or was delivered to a client
+ *   C2  all nodes give the same replies, and the length equals the number of readable elements
+ *   C3  without failures no element is delivered twice; otherwise at most once per partition side
  *
- * What was taken for a client that got no answer has gone back by the end (lib/replication/transactions/parcels.ts).
+ * Elements popped for a client that received no reply are requeued before the final check
+ * (lib/replication/transactions/parcels.ts).
  */
 import { type Errands, type Findings, nodes, type Requests, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -20,15 +21,15 @@ type Trouble = (typeof troubles)[number];
 const keys = ['jobs', 'mails'];
 
 interface Kind {
-  /** What makes the key, if adding does not. */
+  /** The command that initializes the key, if `add` is not enough. */
   readonly begin?: (key: string) => readonly string[];
   readonly add: (key: string, element: string, random: SeededRandom) => readonly string[];
   readonly take: (key: string, random: SeededRandom) => readonly string[];
-  /** The element in the answer to `take`; undefined: there was none. */
+  /** Extracts the element from the reply to `take`, or returns undefined if the queue was empty. */
   readonly taken: (answer: unknown) => string | undefined;
-  /** Writes an element anew, if it is there. */
+  /** The command that updates an element if it still exists. */
   readonly again?: (key: string, element: string) => readonly string[];
-  /** Sent behind `take`, where that leaves the element. */
+  /** The command to send after `take`, if `take` does not remove the element. */
   readonly remove?: (key: string, answer: unknown) => readonly string[];
   readonly all: (key: string) => readonly string[];
   readonly elements: (answer: unknown) => readonly string[];
@@ -38,7 +39,7 @@ interface Kind {
 type Entry = readonly [id: string, fields: readonly [name: string, value: string]];
 type Delivery = readonly [readonly [key: string, entries: readonly [Entry]]];
 
-/** In which an element that has not got to its client is back. */
+/** Time within which an undelivered element is requeued. */
 const backMs = 25_000;
 const waitS = '0.3';
 
@@ -68,7 +69,8 @@ const board: Kind = {
 
 const kinds: { readonly [name: string]: Kind } = {
   list,
-  // What came first goes first, so their keys come to cover what is gone (storage/replica/collections/watermark.ts).
+  // FIFO order exercises the watermark, by which a key's version vector covers its popped elements
+  // (storage/replica/collections/watermark.ts).
   line: {
     ...list,
     add: (key, element) => ['RPUSH', key, element],
@@ -105,11 +107,11 @@ interface Addition {
   readonly key: string;
   readonly element: string;
   isAcknowledged: boolean;
-  /** How often a client was given it. */
+  /** Number of times that the element was delivered to a client. */
   times: number;
 }
 
-/** In every other ring a single owner may write, so that all sides of a split do. */
+/** Even seeds use R = W = 1, so that every side of a network partition accepts writes. */
 export function simulateQueues(seed: number): Promise<Outcome> {
   const kind =
     seed % 2 === 0 ? { quorum: '3 1 1', sides: nodes } : { sides: 2, hasHints: seed % 4 === 1 };
@@ -121,12 +123,12 @@ export function simulateQueues(seed: number): Promise<Outcome> {
 class Workshop {
   readonly #errands: Errands;
   readonly #random: SeededRandom;
-  /** That can be at odds. */
+  /** Maximum number of partition sides that can pop independently. */
   readonly #sides: number;
   readonly #trouble: Trouble;
   readonly #name: string;
   readonly #kind: Kind;
-  /** Of all errands: below a half the queues are often empty. */
+  /** Fraction of operations that add an element. Below one half, the queues are often empty. */
   readonly #addShare: number;
   readonly #additions = new Map<string, Addition>();
   readonly #failures: string[] = [];
@@ -197,7 +199,8 @@ class Workshop {
     const { take, taken, remove } = this.#kind;
     const [answer] = await this.#ask(node, take(key, this.#random));
     if (answer === undefined || isError(answer)) {
-      if (this.#trouble === 'none') this.#failures.push(`C3: nothing was given: ${answer}`);
+      if (this.#trouble === 'none')
+        this.#failures.push(`C3: a pop failed without any fault: ${answer}`);
       return;
     }
     const element = taken(answer);
@@ -232,7 +235,10 @@ class Workshop {
     return JSON.stringify(await this.#errands.ask(node, requests));
   }
 
-  /** Whether nothing fails. With a single owner for each read, one that was away does. */
+  /**
+   * True if the run has no failures. With R = 1, a planned restart or membership change counts as
+   * one.
+   */
   get #isOrderly(): boolean {
     const isPlanned = ['restart', 'join', 'leave'].includes(this.#trouble);
     return this.#trouble === 'none' || (isPlanned && this.#sides < nodes);
@@ -242,7 +248,9 @@ class Workshop {
     for (const [at, key] of keys.entries()) {
       const there = this.#kind.elements(answers[2 * at]);
       if (answers[2 * at + 1] !== there.length || new Set(there).size !== there.length) {
-        this.#failures.push(`C2: ${key} has ${there} and says ${answers[2 * at + 1]}`);
+        this.#failures.push(
+          `C2: ${key} contains ${there} but reports length ${answers[2 * at + 1]}`,
+        );
       }
       const lost: string[] = [];
       for (const addition of this.#additions.values()) {
@@ -252,7 +260,7 @@ class Workshop {
         if (isAcknowledged && times === 0 && !isThere) lost.push(element);
         const most = this.#isOrderly ? 1 : this.#sides;
         const total = times + (isThere && this.#kind.remove === undefined ? 1 : 0);
-        if (total > most) this.#failures.push(`C3: ${element} was given ${times} times`);
+        if (total > most) this.#failures.push(`C3: ${element} was delivered ${times} times`);
         if (total > 1) this.#count(`twice, ${this.#trouble}`);
       }
       if (lost.length > 0) this.#failures.push(`C1: ${key} has lost ${lost} (${this.#trouble})`);
@@ -268,7 +276,7 @@ function isError(reply: unknown): boolean {
   return typeof reply === 'string' && reply.startsWith('-');
 }
 
-/** Of a bare answer, or of one that begins with the key. */
+/** Extracts the element from a pop reply, which may or may not start with the key name. */
 function lastOf(answer: unknown, at: number): string | undefined {
   const one = Array.isArray(answer) ? (answer[at] ?? answer[0]) : answer;
   return typeof one === 'string' ? one : undefined;

@@ -1,4 +1,4 @@
-/** The node of the first release on a simulated machine, so that rings of both versions are run. */
+/** Runs release 5394cea on a simulated machine, for tests of mixed-version rings. */
 import { dirname, join } from 'node:path';
 import { Deferred } from '../../lib/base/later.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
@@ -17,7 +17,7 @@ const files = [
   'protocol/reply-codec',
 ] as const;
 
-/** undefined: the history of this checkout does not reach back to it. */
+/** Returns undefined if the git history of this checkout does not include the release. */
 export async function releasedNode(): Promise<Program | undefined> {
   const entry = releasedProgram();
   if (entry === undefined) return undefined;
@@ -25,7 +25,7 @@ export async function releasedNode(): Promise<Program | undefined> {
     files.map((file) => import(join(dirname(entry), `${file}.js`))),
   );
   const { createNode, Config, PeerTransport, Session, encodeReply } = Object.assign({}, ...modules);
-  // Both versions send each other replies in this form.
+  // Convert replies through the peer encoding, which both versions share.
   const translated = (reply: unknown): Reply => decodeReply(Buffer.from(encodeReply(reply)));
   return {
     async create(directives, { system, storage, sockets }) {

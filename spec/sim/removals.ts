@@ -1,8 +1,8 @@
 /**
- * Machines that die for good. An operator gives each up (DYN.RING REMOVE) once the members see that
- * it is dead, or starts an empty one that takes its place (--replace-node); in the end it comes back
- * with something to say, to which no member may listen (I24). Such a death may come in the middle of
- * a change of the ring, which then waits for the dead one.
+ * Simulates permanent machine failures. Once the members see a node as down, an operator removes it
+ * (DYN.RING REMOVE) or starts an empty replacement (--replace-node). The removed node later returns
+ * with a poisoned record, which no member may accept (invariant I24). The failure may happen during
+ * a layout change, which then waits for the dead node.
  */
 import { fromMapKey } from '../../lib/base/bytes.ts';
 import { realSystem } from '../../lib/base/runtime/system.ts';
@@ -19,9 +19,9 @@ const { hashes } = realSystem(silentLog);
 
 const lookMs = 200;
 const askAgainMs = 500;
-/** Members agree by then, or never. */
+/** Time after which a requested removal that has not been agreed is considered failed. */
 const agreedMs = 12_000;
-/** A change may take no more than some tenths of a second. */
+/** A short polling interval, because a layout change may last only a few hundred milliseconds. */
 const lookAmidMs = 20;
 
 type Removal = RingChange & { readonly kind: 'remove' };
@@ -30,12 +30,12 @@ export class Removals {
   readonly #referee: Referee;
   readonly #clients: Clients;
   readonly #hands: Hands;
-  /** That they wanted to remove, and have not seen removed. */
+  /** Nodes that are meant to be removed but whose removal has not been observed yet. */
   readonly #doubtful = new Set<number>();
-  /** By those whose places they are to take. */
+  /** Maps each failed node to its replacement. */
   readonly #heirs = new Map<number, number>();
   readonly #founders: number;
-  /** Until then what was asked may still come about. */
+  /** A requested removal may still take effect until this time. */
   #openUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(referee: Referee, clients: Clients, hands: Hands) {
@@ -45,7 +45,9 @@ export class Removals {
     this.#founders = referee.ring.present.length;
   }
 
-  /** Nodes that are in no layout any more are given up. Answers whether more may follow. */
+  /**
+   * Retires the nodes that a layout has removed. Returns true if more removals may still complete.
+   */
   settle(): boolean {
     for (const node of this.#doubtful) if (this.#isRemoved(node)) this.#giveUp(node);
     if (this.#doubtful.size === 0) return false;
@@ -54,7 +56,7 @@ export class Removals {
     return false;
   }
 
-  /** Unless the node is alive again: then it keeps its place. */
+  /** Cancels a replacement that never came up, so that the original node keeps its membership. */
   #disinherit(node: number): void {
     const { ring } = this.#referee;
     const heir = this.#heirs.get(node);
@@ -63,7 +65,7 @@ export class Removals {
     this.#hands.kill(heir);
   }
 
-  /** The answer undoes it. */
+  /** Schedules the node's failure and removal. Returns a function that restarts its machine. */
   remove(node: number, { at, amid, heir }: Removal): () => void {
     const { ring } = this.#referee;
     let isOver = false;
@@ -81,7 +83,7 @@ export class Removals {
     };
   }
 
-  /** A node that was taken away before it had said that it left is removed once it shows as down. */
+  /** Removes a leaving node that was shut down before announcing its departure, once it is down. */
   removeLeaver(node: number): void {
     const { ring, layouts, mark } = this.#referee;
     const wanted = layouts.idOf(node) ?? '';
@@ -101,26 +103,26 @@ export class Removals {
     ring.time.timers().after(lookMs, look);
   }
 
-  /** A change has begun that needs it, and is not over. */
+  /** True while a layout change that depends on the node is in progress. */
   #isAmidChange(node: number): boolean {
     const { layouts } = this.#referee;
     const id = layouts.idOf(node) ?? '';
     return layouts.isChanging && layouts.newest?.members.includes(id) === true;
   }
 
-  /** All that it holds is held elsewhere too. */
+  /** True if the node is running and all its data also exists on other nodes. */
   #mayDie(node: number): boolean {
     const { ring, copies, ledger } = this.#referee;
     if (!ring.isPresent(node) || ring.at(node).state === 'down') return false;
     return [...ledger.keys.keys()].every((key) => copies.isSpare(node, key));
   }
 
-  /** Its machine has died for good; the operator gives it up once the members see that. */
+  /** Kills the node, then removes or replaces it once the members see it as down. */
   #killForGood(node: number, at: number, heir: number | undefined): () => void {
     const { ring, copies } = this.#referee;
     let isOver = false;
     this.#hands.kill(node);
-    // From now on nothing must depend on it.
+    // From now on its data does not count as a replica.
     copies.doomed.add(node);
     this.#clients.robbed(node);
     this.#doubtful.add(node);
@@ -148,14 +150,15 @@ export class Removals {
     };
   }
 
-  /** It asks the ring until it is let in. */
+  /** Starts the replacement node, which retries until the ring admits it. */
   #appoint(heir: number, node: number, at: number): void {
     const { ring, complain } = this.#referee;
     if (this.#heirs.has(node)) return;
     this.#heirs.set(node, heir);
     ring.join(heir, [at], ring.at(node).host).then(
       () => this.#clients.reshaped(),
-      (error: unknown) => complain('fault', `n${heir + 1} for n${node + 1}: ${error}`),
+      (error: unknown) =>
+        complain('fault', `replacement of n${node + 1} by n${heir + 1}: ${error}`),
     );
   }
 
@@ -165,17 +168,19 @@ export class Removals {
     return layouts.wasEver(({ removed }) => removed.includes(id));
   }
 
-  /** Its machine counts no more, whatever is on it. */
+  /** Excludes a removed node, and the data on its disk, from all further checks. */
   #giveUp(node: number): void {
     const { ring, mark } = this.#referee;
     if (!this.#doubtful.delete(node)) return;
-    ring.trace.add('people', `n${node + 1} is given up`);
+    ring.trace.add('people', `n${node + 1} was removed`);
     if (this.#heirs.has(node)) mark('a member was replaced');
     else mark(node >= this.#founders ? 'a joiner was removed' : 'a member was removed');
     ring.leave(node);
   }
 
-  /** A removed node comes back with something to say. */
+  /**
+   * Writes a poisoned record to a removed node's disk, to detect any member that accepts its data.
+   */
   #poison(node: number): void {
     const { ring } = this.#referee;
     const { disk } = ring.at(node);

@@ -1,4 +1,4 @@
-/** What an operation looks like on the wire, and what its answer says of it. */
+/** Converts simulated operations to Redis commands and classifies their replies. */
 import type { Word } from './sim-connection.ts';
 import type { Operation } from './workload.ts';
 
@@ -7,7 +7,7 @@ export type State = 'open' | 'acknowledged' | 'refused' | 'uncertain';
 export const waitTimeoutMs = 50;
 export const rangePlaces = 4;
 
-/** Those of one request; EXCHANGE and SCAN take several and make them as they go. */
+/** Returns the command for an operation. Exchanges and scans build their own series of requests. */
 export function wordsOf(operation: Operation, context: string): readonly Word[] {
   const { id, kind, key, other, ttlMs } = operation;
   const value = `v${id}.`;
@@ -52,7 +52,7 @@ export function wordsOf(operation: Operation, context: string): readonly Word[] 
   }
 }
 
-/** Keys that an operation gives a value of its own. */
+/** Returns the keys to which the operation writes its unique value. */
 export function writtenBy({ kind, key, other }: Operation): readonly string[] {
   switch (kind) {
     case 'set':
@@ -70,7 +70,7 @@ export function writtenBy({ kind, key, other }: Operation): readonly string[] {
   }
 }
 
-/** Keys that an operation may change, in whatever way. */
+/** Returns all keys that the operation may modify or delete. */
 export function changedBy(operation: Operation): readonly string[] {
   const { kind, key, other } = operation;
   switch (kind) {
@@ -94,14 +94,14 @@ export function changedBy(operation: Operation): readonly string[] {
   }
 }
 
-/** A batch that another node runs has so many times as long as one request. */
+/** Time allowed for a forwarded transaction, in multiples of the request timeout. */
 const roundsOfBatch = 4;
 
-/** How many times as long as one of the ring's own requests it may take. */
+/** Returns the time allowed for an operation, in multiples of the request timeout. */
 export function stepsOf({ kind, together }: Operation, tracks: boolean): number {
   if (together === 'exec' || kind === 'msetnx') return roundsOfBatch;
   switch (kind) {
-    // TRACK takes one key after the other, and deletes while nobody else touches the slot.
+    // With context tracking, keys are handled one at a time and deletes take the slot lock.
     case 'mget':
     case 'mset':
       return tracks ? 2 : 1;

@@ -1,4 +1,7 @@
-/** A unit of work runs again when it has lacked something. Its client must not notice that. */
+/**
+ * A transaction is rerun when it needs data that was not loaded. Reruns must be invisible to
+ * clients.
+ */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
@@ -6,7 +9,7 @@ type Line = readonly (string | number)[];
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-/** The answers to commands that are sent in one go. */
+/** Sends the commands as one pipeline and returns their replies. */
 function pipeline(ring: SimRing, node: number, lines: readonly Line[]): Promise<unknown[]> {
   const connection = ring.connect(node);
   return ring.time.run(Promise.all(lines.map((line) => connection.send(...line))));
@@ -16,15 +19,15 @@ async function exec(ring: SimRing, lines: readonly Line[]): Promise<unknown> {
   return (await pipeline(ring, 0, [['MULTI'], ...lines, ['EXEC']])).at(-1);
 }
 
-/** Nothing is in memory afterwards. */
+/** Restarts all nodes, which empties their caches. */
 async function restart(ring: SimRing): Promise<void> {
   for (const node of ring.present) await ring.time.run(ring.stop(node));
   await ring.startAll();
 }
 
 for (const nodes of [1, 3]) {
-  describe(`a transaction that runs again, on ${nodes} nodes`, () => {
-    it('renames two large sets, and loses nothing that is added to the first meanwhile', async () => {
+  describe(`a transaction that is rerun, on ${nodes} node(s)`, () => {
+    it('renames two large sets without losing concurrent additions to the first', async () => {
       const ring = await new SimRing(1, { nodes }).found();
       for (const key of ['a', 'b']) await ring.run(0, 'SADD', key, ...numbers(1500));
       const connection = ring.connect(0);
@@ -36,7 +39,7 @@ for (const nodes of [1, 3]) {
       expect(await ring.run(0, 'SUNIONSTORE', 'all', 'a', 'x')).to.equal(1500 + added);
     });
 
-    it('asks and changes its connection and the server once', async () => {
+    it('applies connection and server commands only once', async () => {
       const ring = await new SimRing(2, { nodes }).found();
       await ring.run(0, 'SET', 'cold', 'v');
       await restart(ring);
@@ -47,14 +50,14 @@ for (const nodes of [1, 3]) {
       expect(replies).to.deep.equal([null, '+OK', 1, '+OK', 0, 'v']);
     });
 
-    it('gives each of its scripts random numbers of its own', async () => {
+    it('gives each script in the transaction different random numbers', async () => {
       const ring = await new SimRing(4, { nodes }).found();
       const script = ['EVAL', 'return math.random(1, 1000000000)', 0];
       const replies = await exec(ring, [...numbers(10).map(() => script), ['KEYS', '*']]);
       expect(new Set((replies as unknown[]).slice(0, 10)).size).to.equal(10);
     });
 
-    it('gives a script that takes another branch no answer from the one before', async () => {
+    it("does not reuse an earlier run's reply when a script takes a different branch", async () => {
       const ring = await new SimRing(5, { nodes }).found();
       const script = `if redis.call('exists', KEYS[1]) == 0 then return redis.call('keys', 'x') end
         return { 7, redis.call('incr', KEYS[2]) }`;
@@ -67,7 +70,7 @@ for (const nodes of [1, 3]) {
       }
     });
 
-    it('stores no time before one that another script has stored meanwhile', async () => {
+    it('never gives a script an earlier TIME than a script that committed before it', async () => {
       const ring = await new SimRing(7, { nodes }).found();
       for (const at of numbers(40)) await ring.run(0, 'SADD', `cold${at}`, 1);
       await restart(ring);
@@ -84,7 +87,7 @@ for (const nodes of [1, 3]) {
       await ring.time.run(Promise.all(clients));
     });
 
-    it('shows MONITOR the run that counts, with what was answered in an earlier one', async () => {
+    it('shows MONITOR only the final run, including commands resolved in an earlier run', async () => {
       const ring = await new SimRing(8, { nodes }).found();
       await ring.run(0, 'SADD', 'users', 'ann');
       await restart(ring);
@@ -104,7 +107,7 @@ for (const nodes of [1, 3]) {
       expect(names).to.deep.equal(['MULTI', 'KEYS', 'EVAL', 'sismember', 'incr', 'EXEC']);
     });
 
-    it('gives no script the rights of a user that comes behind it', async () => {
+    it('does not give a script the permissions of a later AUTH in the transaction', async () => {
       const ring = await new SimRing(3, { nodes }).found();
       await ring.run(0, 'SET', 'cold', 1);
       await restart(ring);
@@ -124,7 +127,7 @@ for (const nodes of [1, 3]) {
   });
 }
 
-describe('a watched collection that has left the memory', () => {
+describe('a watched collection that was evicted from the cache', () => {
   const crowdOut = async (ring: SimRing): Promise<void> => {
     await pipeline(
       ring,
@@ -133,7 +136,7 @@ describe('a watched collection that has left the memory', () => {
     );
   };
 
-  it('counts as changed if it has lost an element since, and not if before', async () => {
+  it('aborts EXEC if an element was removed after WATCH, but not if it was removed before', async () => {
     const ring = await new SimRing(6, { nodes: 1, directives: { 'cache-bytes': '1mb' } }).found();
     const watchers: ReturnType<SimRing['connect']>[] = [];
     for (const key of ['before', 'since']) {
@@ -153,8 +156,8 @@ describe('a watched collection that has left the memory', () => {
   });
 });
 
-describe('WATCH of a collection that has had an earlier life', () => {
-  it('holds where one owner has read it anew, and another one has not', async () => {
+describe('WATCH on a collection that was deleted and recreated', () => {
+  it('does not abort EXEC when only one owner has reloaded the collection from disk', async () => {
     const ring = await new SimRing(75, { nodes: 3 }).found();
     const keyOf = async (prefix: string, node: number): Promise<string> => {
       for (let n = 0; ; n += 1) {
@@ -178,8 +181,8 @@ describe('WATCH of a collection that has had an earlier life', () => {
   });
 });
 
-describe('a script that removes the first field of a hash, and then needs another key', () => {
-  it('removes the same one in the run that counts', async () => {
+describe('a script that removes the first field of a hash and then accesses an undeclared key', () => {
+  it('removes the same field when it is rerun', async () => {
     const ring = await new SimRing(76, { nodes: 3 }).found();
     await ring.run(0, 'HSET', 'tasks', 'z', 1, 'a', 1, 'm', 1);
     const source = `local first = redis.call('HKEYS', KEYS[1])[1]
@@ -190,8 +193,8 @@ describe('a script that removes the first field of a hash, and then needs anothe
   });
 });
 
-describe('a script that names another key in each run', () => {
-  it('is ended, has changed nothing, and takes no other script of its pipeline along', async () => {
+describe('a script that accesses a different key on every run', () => {
+  it('fails with TRYAGAIN, writes nothing and does not affect other pipelined scripts', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).found();
     await ring.run(0, 'SET', 'lock', 1, 'PX', 10_000_000);
     const source = `redis.call('INCR', KEYS[1])
@@ -203,8 +206,8 @@ describe('a script that names another key in each run', () => {
   });
 });
 
-describe('a script that comes upon many keys on the disk', () => {
-  /** How many runs it takes to count the fields of so many hashes, doing `work` between them. */
+describe('a script that accesses many uncached keys', () => {
+  /** Returns how many runs a script needs to read `count` hashes, executing `work` after each. */
   async function runsFor(ring: SimRing, count: number, work = ''): Promise<number> {
     for (const node of ring.present) await ring.run(node, 'CONFIG', 'RESETSTAT');
     const loop = `for i = 0, ${count - 1} do sum = sum + redis.call('hlen', 'h' .. i) ${work} end`;
@@ -218,7 +221,7 @@ describe('a script that comes upon many keys on the disk', () => {
   }
 
   for (const nodes of [1, 3]) {
-    it(`runs a few times, however much it works between them, on ${nodes} nodes`, async () => {
+    it(`needs at most five runs even with heavy computation between keys, on ${nodes} node(s)`, async () => {
       const ring = await new SimRing(6, { nodes }).found();
       for (const at of numbers(200)) await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
       await restart(ring);
@@ -226,7 +229,7 @@ describe('a script that comes upon many keys on the disk', () => {
     });
   }
 
-  it('runs a few times, by however few they exceed the cache', async () => {
+  it('needs at most five runs as its keys gradually outgrow the cache', async () => {
     const ring = await new SimRing(7, { nodes: 1 }).found();
     let most = 0;
     for (const at of numbers(500)) {

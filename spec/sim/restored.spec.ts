@@ -1,11 +1,11 @@
-/** A node comes back with a copy of its disk, at an awkward moment or from one. */
+/** Restoring a node from a backup, where the backup or the restore coincides with another event. */
 import { expect } from 'chai';
 import type { SimMachine } from './sim-machine.ts';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 40 }, (_, at) => `key ${at}`);
 const [deleted, kept] = [keys.slice(0, 20), keys.slice(20)];
-/** Tombstones are forgotten by then. */
+/** Long enough for tombstones to be purged. */
 const longMs = 200_000;
 const restored = 1;
 
@@ -38,7 +38,7 @@ async function until(ring: SimRing, isSo: () => Promise<boolean>): Promise<void>
     if (await isSo()) return;
     await ring.time.advance(1);
   }
-  expect.fail('the moment has not come');
+  expect.fail('timed out waiting for the condition');
 }
 
 async function expectChanged(ring: SimRing): Promise<void> {
@@ -50,8 +50,8 @@ async function expectChanged(ring: SimRing): Promise<void> {
   }
 }
 
-describe('a node with a restored disk', () => {
-  it('brings nothing back though no member has seen it down', async () => {
+describe('a node restored from a stale backup', () => {
+  it('does not resurrect deleted keys even if no member saw the node go down', async () => {
     const ring = await filledRing(2);
     const backup = ring.clone(restored);
     await changeAll(ring, longMs);
@@ -63,7 +63,7 @@ describe('a node with a restored disk', () => {
     await expectChanged(ring);
   });
 
-  it('brings nothing back from a copy that was taken while it filled itself', async () => {
+  it('does not resurrect deleted keys from a backup taken during a rebuild', async () => {
     const ring = await filledRing(3);
     const first = ring.clone(restored);
     for (const key of kept) await ring.run(0, 'SET', key, 'old');
@@ -83,7 +83,7 @@ describe('a node with a restored disk', () => {
     await expectChanged(ring);
   });
 
-  it('hands nothing to a member that has restarted, while one that remembers is slow', async () => {
+  it('sends no stale data to a restarted peer while the peer that can detect it is paused', async () => {
     const ring = await filledRing(3);
     const backup = ring.clone(restored);
     await changeAll(ring, longMs);
@@ -98,7 +98,7 @@ describe('a node with a restored disk', () => {
     await expectChanged(ring);
   });
 
-  it('hands nothing to a node that joins meanwhile', async () => {
+  it('sends no stale data to a joining node', async () => {
     const ring = await filledRing(3);
     const backup = ring.clone(restored);
     await changeAll(ring, longMs);
@@ -120,7 +120,7 @@ describe('a node with a restored disk', () => {
 
   for (const nodes of [3, 4]) {
     for (const ageMs of [0, longMs]) {
-      it(`ends a LEAVE that its copy was in the middle of (${nodes} nodes, ${ageMs} ms)`, async () => {
+      it(`completes a LEAVE that was in progress at backup time (${nodes} nodes, ${ageMs} ms)`, async () => {
         const ring = await filledRing(nodes);
         void ring.begin(0, ring.session(0), 'DYN.RING', 'LEAVE', `n${nodes}`);
         await until(ring, () => isChanging(ring));

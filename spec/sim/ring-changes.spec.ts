@@ -1,4 +1,4 @@
-/** What happens to a ring that is changed while it runs, one story each. */
+/** Scenario tests for membership and layout changes in a running ring. */
 import { expect } from 'chai';
 import { type Plan, planOf } from './plan.ts';
 import { changesRing } from './ring-changes.ts';
@@ -25,7 +25,7 @@ function statusOf(ring: SimRing, node: number): Promise<Status> {
   return ring.run(node, 'DYN.RING', 'STATUS') as Promise<Status>;
 }
 
-/** All show these members, up, in one layout of this version. */
+/** Waits until all nodes report this layout version, no change in progress and all members up. */
 async function settled(ring: SimRing, version: number): Promise<void> {
   const wanted = ring.present.map((node) => `${ring.at(node).host} up`).join();
   const shown = async (): Promise<boolean> => {
@@ -38,7 +38,11 @@ async function settled(ring: SimRing, version: number): Promise<void> {
     }
     return true;
   };
-  await ring.until(shown, changedMsMax, `layout ${version} everywhere, of ${wanted}`);
+  await ring.until(
+    shown,
+    changedMsMax,
+    `all nodes report layout ${version} with members ${wanted}`,
+  );
 }
 
 async function refuted(ring: SimRing): Promise<number[]> {
@@ -57,7 +61,7 @@ function cutApart(ring: SimRing, side: readonly number[], other: readonly number
   };
 }
 
-/** Plans that change the ring. */
+/** Returns `count` plans that include a ring change. */
 function changingPlans(count: number): Plan[] {
   const plans: Plan[] = [];
   for (let seed = 2_000_000; plans.length < count; seed += 1) {
@@ -67,8 +71,8 @@ function changingPlans(count: number): Plan[] {
   return plans;
 }
 
-describe('a simulated ring that is changed', () => {
-  it('takes a machine in under load, and no write fails or is lost', async () => {
+describe('ring changes', () => {
+  it('adds a node under load without failing or losing a write', async () => {
     const ring = await new SimRing(21, { nodes: 3, machines: 4 }).found();
     const session = ring.session(1);
     void ring.join(3, [0, 2]);
@@ -87,11 +91,11 @@ describe('a simulated ring that is changed', () => {
     await ring.until(
       async () => (await ring.run(2, 'DBSIZE')) === written,
       changedMsMax,
-      'nobody holds what it does not own',
+      'former owners have dropped their records',
     );
   });
 
-  it('makes one change of two joins close together', async () => {
+  it('combines two nearly simultaneous joins into one layout change', async () => {
     const ring = await new SimRing(22, { nodes: 3, machines: 5 }).found();
     void ring.join(3, [0]);
     await ring.time.advance(100);
@@ -99,7 +103,7 @@ describe('a simulated ring that is changed', () => {
     await settled(ring, 2);
   });
 
-  it('forgets a node that left, however soon it is stopped', async () => {
+  it('drops a node from the membership even if it stops right after leaving', async () => {
     const ring = await new SimRing(30, { nodes: 4 }).found();
     for (let at = 0; at < 200; at += 1) await ring.run(0, 'SET', `k${at}`, at);
     expect(await ring.run(0, 'DYN.RING', 'LEAVE', 'n4')).to.equal('+OK');
@@ -119,7 +123,7 @@ describe('a simulated ring that is changed', () => {
     await settled(ring, 2);
   });
 
-  it('shrinks to a node that has missed writes, and that one has them first', async () => {
+  it('transfers missed writes to the last member before the ring shrinks to it', async () => {
     const directives = { 'hint-quota-bytes': '0', partitions: '8' };
     const ring = await new SimRing(31, { nodes: 3, directives }).found();
     const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
@@ -140,7 +144,7 @@ describe('a simulated ring that is changed', () => {
     for (const key of keys) expect(await ring.run(2, 'INCR', key), key).to.equal(101);
   });
 
-  it('grows from one node to three, which then survive its death', async () => {
+  it('grows from one node to three and survives the loss of the original node', async () => {
     const ring = await new SimRing(23, { nodes: 1, machines: 3 }).found();
     for (let at = 0; at < 50; at += 1) {
       expect(await ring.run(0, 'SET', `k${at}`, at)).to.equal('+OK');
@@ -158,7 +162,7 @@ describe('a simulated ring that is changed', () => {
     }
   });
 
-  it('acknowledges nothing at a member that was started without its disk', async () => {
+  it('refuses writes on a member that restarts with an empty disk', async () => {
     const ring = await new SimRing(31, { nodes: 1, machines: 3 }).found();
     for (const joiner of [1, 2]) void ring.join(joiner, [0]);
     await settled(ring, 2);
@@ -174,7 +178,7 @@ describe('a simulated ring that is changed', () => {
     }
   });
 
-  it('does not count a member that is being replaced', async () => {
+  it('does not warn about having more than N members during a node replacement', async () => {
     const ring = await new SimRing(32, { nodes: 3, machines: 4 }).found();
     ring.crash(0, 'process');
     ring.leave(0);
@@ -183,7 +187,7 @@ describe('a simulated ring that is changed', () => {
     expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
   });
 
-  it('speaks of hash tags when it gets more members than copies, and not before', async () => {
+  it('warns about hash tags only once the ring has more than N members', async () => {
     const ring = await new SimRing(33, { nodes: 1, machines: 4 }).found();
     for (const node of [1, 2, 3]) {
       expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
@@ -193,7 +197,7 @@ describe('a simulated ring that is changed', () => {
     expect(ring.trace.lines.join('\n')).to.match(/more members than copies/);
   });
 
-  it('adopts a layout although a disk failed to keep it at first', async () => {
+  it('adopts a layout even if the first attempt to store it fails', async () => {
     const ring = await new SimRing(28, { nodes: 3 }).found();
     const { disk } = ring.at(1);
     disk.failedBatches = 'lose';
@@ -211,7 +215,7 @@ describe('a simulated ring that is changed', () => {
     await settled(ring, 3);
   });
 
-  it('goes on with a change when the machine that it waits for is given up', async () => {
+  it('unblocks a layout change when the dead joiner that it waits for is removed', async () => {
     const ring = await new SimRing(29, { nodes: 3, machines: 5 }).found();
     void ring.join(3, [0]);
     await ring.until(
@@ -224,7 +228,11 @@ describe('a simulated ring that is changed', () => {
       const { members } = await statusOf(ring, 1);
       return members.find((member) => member.name === name)?.state;
     };
-    await ring.until(async () => (await stateOf('n4')) === 'down', changedMsMax, 'it is dead');
+    await ring.until(
+      async () => (await stateOf('n4')) === 'down',
+      changedMsMax,
+      'the joiner is marked down',
+    );
     expect((await statusOf(ring, 1)).transition).to.not.equal(0);
     expect(await ring.run(1, 'DYN.RING', 'REMOVE', 'n4')).to.equal('+OK');
     ring.leave(3);
@@ -234,8 +242,8 @@ describe('a simulated ring that is changed', () => {
   });
 
   for (const isSplit of [false, true]) {
-    const where = isSplit ? 'on two sides of a split' : 'at one moment';
-    it(`agrees on one of two changes wanted ${where}`, async () => {
+    const where = isSplit ? 'on both sides of a network partition' : 'simultaneously';
+    it(`accepts exactly one of two changes requested ${where}`, async () => {
       const ring = await new SimRing(24, { nodes: 5 }).found();
       const mend = isSplit ? cutApart(ring, [0, 1], [2, 3, 4]) : (): void => {};
       const answers = await ring.time.run(
@@ -265,7 +273,7 @@ describe('a simulated ring that is changed', () => {
     });
   }
 
-  it('is one ring within 30 s of a split of two minutes, and refutes nothing twice', async () => {
+  it('reconverges within 30 s after a two-minute partition, with at most one refutation per node', async () => {
     const ring = await new SimRing(25, { nodes: 5 }).found();
     const mend = cutApart(ring, [0, 1], [2, 3, 4]);
     await ring.time.advance(120_000);
@@ -277,7 +285,7 @@ describe('a simulated ring that is changed', () => {
     for (const count of await refuted(ring)) expect(count).to.be.at.most(1);
   });
 
-  it('does not forget a node that stood still for a minute', async () => {
+  it('keeps a member that was paused for a minute', async () => {
     const ring = await new SimRing(26, { nodes: 3 }).found();
     ring.pause(1);
     await ring.time.advance(60_000);
@@ -288,7 +296,7 @@ describe('a simulated ring that is changed', () => {
     expect(await refuted(ring)).to.deep.equal([0, 1, 0]);
   });
 
-  it('takes no writes at either process of a copied directory', async () => {
+  it('refuses writes on a node while a copy of its data directory is running', async () => {
     const ring = await new SimRing(27, { nodes: 3 }).found();
     const copy = ring.clone(1);
     void copy.start();
@@ -304,7 +312,7 @@ describe('a simulated ring that is changed', () => {
     await settled(ring, 1);
   });
 
-  it('answers every write in time while a copied directory is started', async () => {
+  it('replies to every write in time while a clone of a member starts', async () => {
     const ring = await new SimRing(1, { nodes: 5 }).found();
     await ring.time.run(ring.stop(1));
     const copy = ring.clone(1);
@@ -325,19 +333,19 @@ describe('a simulated ring that is changed', () => {
     expect(waiting).to.equal(0);
   });
 
-  it('runs every command at a node that joins, though it has never heard of a dead member', async () => {
+  it('serves collection commands on a joiner that has never reached a dead member', async () => {
     const ring = await new SimRing(5, { nodes: 3, machines: 4 }).found();
     ring.cut(3, 2);
     ring.cut(2, 3);
     void ring.join(3, [0, 1]);
     const isLetIn = async () => (await statusOf(ring, 0)).version > 1;
-    await ring.until(isLetIn, changedMsMax, 'it is a member');
+    await ring.until(isLetIn, changedMsMax, 'the joiner is a member');
     ring.crash(2, 'process');
-    await ring.until(() => ring.at(3).isUp, changedMsMax, 'it serves clients');
+    await ring.until(() => ring.at(3).isUp, changedMsMax, 'the joiner accepts clients');
     expect(await ring.run(3, 'HSET', 'k', 'field', 'value')).to.equal(1);
   });
 
-  it('gives up no records because a copy of its directory has written more', async () => {
+  it("does not discard a node's records because its clone has written more", async () => {
     const ring = await new SimRing(28, { nodes: 2 }).found();
     await ring.run(0, 'SET', 'k', 'v');
     await ring.time.advance(1000);
@@ -357,7 +365,7 @@ describe('a simulated ring that is changed', () => {
     expect(await ring.run(0, 'SET', 'k', 'v')).to.match(/two processes run as this node/);
   });
 
-  it('keeps every invariant, whoever joins, leaves or is given up', async () => {
+  it('preserves all invariants under random joins, leaves and removals', async () => {
     for (const plan of changingPlans(runs)) {
       const { failures, trace } = await simulate(plan);
       const story = failures.length === 0 ? '' : trace.slice(-60).join('\n');

@@ -1,15 +1,15 @@
 /**
- * What a plan does to the ring itself: machines that join, operators who want weights, one who
- * copies a data directory, one who points a node of another ring at this one. Only some seeds have
- * any of it; their rings may begin with one member. A few seeds have a long split or pause instead.
+ * Generates the membership changes of a plan: joins, leaves, removals, weight changes, cloned data
+ * directories and foreign nodes. Only some seeds include them, and those rings may start with a
+ * single member. A few seeds get one long network partition or process pause instead.
  */
 import type { Action, Fault } from './plan.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 export type RingChange =
-  /** A new machine starts with an empty disk; its seeds are the addresses of these. */
+  /** A new machine starts with an empty disk and joins through the nodes in `seeds`. */
   | { readonly kind: 'join'; readonly nodes: readonly number[]; readonly seeds: readonly number[] }
-  /** Operators at each of these want a weight of their own for one node, at the same moment. */
+  /** Each node in `nodes` is simultaneously asked to set a different weight for `target`. */
   | {
       readonly kind: 'weigh';
       readonly nodes: readonly number[];
@@ -18,9 +18,9 @@ export type RingChange =
     }
   | { readonly kind: 'leave'; readonly nodes: readonly number[]; readonly at: number }
   /**
-   * The machine dies, is given up by the operator at another once it is seen to be dead, and comes
-   * back at the end. `amid`: it dies when the next change has begun, which then waits for it. `heir`:
-   * an empty machine is started to take its place.
+   * The machine dies, is removed through node `at` once it is marked down, and restarts at the end.
+   * With `amid`, it dies during the next layout change, which then waits for it. With `heir`, that
+   * empty machine is started as its replacement.
    */
   | {
       readonly kind: 'remove';
@@ -30,15 +30,15 @@ export type RingChange =
       readonly heir?: number;
     }
   /**
-   * A copy of the disk, of the running process or of the last one, starts on another machine, and
-   * the original runs too. In the end the copy goes and the original is started anew.
+   * A copy of the node's disk, taken live or after a clean stop, is started on another machine
+   * while the original runs. At the end the clone is removed and the original is restarted.
    */
   | { readonly kind: 'clone'; readonly nodes: readonly number[]; readonly stopped: boolean }
-  /** A node with the seeds of this ring that has no business in it. */
+  /** A foreign node that is configured with this ring's seeds. */
   | {
       readonly kind: 'stranger';
       readonly nodes: readonly number[];
-      /** What is wrong with it: it has a ring and data already, or another cluster-name. */
+      /** Whether the node already belongs to another ring or has a different `cluster-name`. */
       readonly of: 'ring' | 'name';
     };
 
@@ -52,37 +52,37 @@ export function changesRing({ actions }: { readonly actions: readonly Action[] }
   return actions.some(({ fault }) => isRingChange(fault));
 }
 
-/** Clients must not notice. */
+/** True for changes that must be invisible to clients. */
 export function isHarmless({ kind }: Fault): boolean {
   return kind === 'join' || kind === 'weigh' || kind === 'leave' || kind === 'stranger';
 }
 
-/** The ring at its founding, and how many machines come later. */
+/** The outline of a run: initial ring size, later joins, duration and kinds of ring change. */
 export interface Shape {
   readonly nodes: number;
   readonly joins: number;
   readonly durationMs: number;
-  /** How long clients begin operations. */
+  /** How long clients keep starting operations. */
   readonly loadMs: number;
-  /** Whether the ring is changed at all. */
+  /** True if the run includes any ring change. */
   readonly changes: boolean;
-  /** A node dies for good: it takes seconds until the members agree on that. */
+  /** True if a node fails permanently. The members need several seconds to agree on that. */
   readonly removes: boolean;
-  /** Partitions go and come back, and nothing else. */
+  /** If set, the only ring changes move partitions to one node and back again. */
   readonly swings?: { readonly goAtMs: number; readonly backAtMs: number };
-  /** One long split or pause, and nothing else. */
+  /** True if the only fault is one long network partition or pause. */
   readonly long: boolean;
 }
 
 const changesChance = 0.12;
 const longChance = 0.004;
 const closeMs = 500;
-/** Of all nodes at first. What operators ask for is never the same, so that it is known again. */
+/** The initial weight of every node. Each requested weight is unique, so it can be traced. */
 export const usualWeight = 10;
 
 type Steady = Pick<Shape, 'nodes' | 'durationMs'>;
 
-/** A ring that stays as it was founded. */
+/** Returns a run without ring changes. */
 export function steadyShape({ nodes, durationMs }: Steady): Shape {
   return {
     nodes,
@@ -95,7 +95,7 @@ export function steadyShape({ nodes, durationMs }: Steady): Shape {
   };
 }
 
-/** An old owner gives up what it has some seconds after a change. */
+/** Moves partitions away and back, leaving the old owners a few seconds to drop their data. */
 export function swingingShape(random: SeededRandom, steady: Steady): Shape {
   const goAtMs = random.between(500, 2000);
   const backAtMs = goAtMs + random.between(4500, 7500);
@@ -138,7 +138,7 @@ export function drawChanges(random: SeededRandom, shape: Shape): Action[] {
   const gone = shape.removes ? lost : leaver;
   let joinAtMs = sometime();
   for (let joiner = nodes; joiner < machines; joiner += 1) {
-    // A joiner whose seeds have all gone never finds the ring.
+    // Exclude the departing node, because a joiner without a live seed never finds the ring.
     const others = any(nodes, nodes).filter((node) => node !== gone);
     const seeds = others.slice(0, random.between(1, nodes));
     add(joinAtMs, 0, { kind: 'join', nodes: [joiner], seeds });
@@ -179,13 +179,13 @@ export function drawChanges(random: SeededRandom, shape: Shape): Action[] {
   return actions;
 }
 
-/** What a change takes until all have adopted it. */
+/** Typical time for all members to adopt a layout. */
 const agreedMs = 15;
 
 /**
- * One node is to have much more, and later less again: the others give up partitions, and get them
- * back. One of them may be alone when that begins, and keep hints for the owners of yesterday; or
- * what comes back may be slow to come.
+ * Raises one node's weight sharply and later lowers it, so that the other nodes lose partitions and
+ * regain them. Either one of them is isolated at the first change and holds hints for former
+ * owners, or slow disks delay the transfer back.
  */
 function drawSwing(
   random: SeededRandom,
@@ -208,7 +208,7 @@ function drawSwing(
   return [...actions, { atMs, forMs: random.between(2000, 5000), fault }];
 }
 
-/** Everything else of such a run is over before it begins. */
+/** Returns one long network partition or pause, which starts after the initial client load. */
 function drawLong(random: SeededRandom, { nodes, durationMs }: Shape): Action[] {
   const all = random.shuffled(Array.from({ length: nodes }, (_, index) => index));
   const [atMs, forMs] = [4000, durationMs - 4500];

@@ -1,4 +1,4 @@
-/** What the ring promises, one story each, with the real nodes over a simulated world. */
+/** Scenario tests for the ring's guarantees, with real nodes on a simulated network and disks. */
 import { expect } from 'chai';
 import { nothing } from '../../lib/base/later.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -23,7 +23,7 @@ async function ownersOf(ring: SimRing, key: string): Promise<number[]> {
   return names.map((name) => Number(name.slice(1)) - 1);
 }
 
-/** A key all of whose owners, or none, are among these nodes. */
+/** Finds a key whose owners satisfy the predicate. */
 async function keyOwnedBy(
   ring: SimRing,
   holds: (owners: readonly number[]) => boolean,
@@ -32,7 +32,7 @@ async function keyOwnedBy(
   for (let at = 0; at < 2000; at += 1) {
     if (holds(await ownersOf(ring, `${name}${at}`))) return `${name}${at}`;
   }
-  throw new Error('no key lies there');
+  throw new Error('no candidate key has such owners');
 }
 
 function cutApart(ring: SimRing, side: readonly number[], other: readonly number[]): () => void {
@@ -44,7 +44,7 @@ function cutApart(ring: SimRing, side: readonly number[], other: readonly number
 }
 
 describe('a simulated ring', () => {
-  it('puts every key on its N owners, whichever node took the write', async () => {
+  it('stores every key on its N owners, whichever node receives the write', async () => {
     const ring = await found(1, { nodes: 5 });
     for (let at = 0; at < 30; at += 1) {
       expect(await ring.run(at % 5, 'SET', `key${at}`, at)).to.equal('+OK');
@@ -62,7 +62,7 @@ describe('a simulated ring', () => {
     expect(await ring.run(2, 'DBSIZE')).to.equal(30);
   });
 
-  it('refuses FLUSHDB on a side of a split that takes no writes', async () => {
+  it('refuses FLUSHDB on the side of a network partition that lacks a write quorum', async () => {
     const ring = await new SimRing(82, { nodes: 3 }).found();
     await ring.run(1, 'SET', 'cart', 'milk');
     const mend = ring.split();
@@ -75,7 +75,7 @@ describe('a simulated ring', () => {
     for (const node of ring.present) expect(await ring.run(node, 'DBSIZE')).to.equal(0);
   });
 
-  it('lets no counter carry its value over a flush', async () => {
+  it('does not let a concurrent INCR carry a value across FLUSHDB', async () => {
     const ring = await found(83, { nodes: 3 });
     const keys = [...'abcdefghi'];
     const count = async (key: string, at: number): Promise<void> => {
@@ -93,7 +93,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('takes no writes at a node whose clock is wrong, and FLUSHALL leaves nothing', async () => {
+  it('refuses writes at a node with a skewed clock, so that none survives FLUSHALL', async () => {
     const ring = await new SimRing(31, { nodes: 3 }).found();
     const machine = ring.at(1);
     await ring.time.run(ring.stop(1));
@@ -101,7 +101,7 @@ describe('a simulated ring', () => {
     await ring.startAll();
     expect(await ring.run(1, 'SET', 'early', 'x')).to.match(/^-CLUSTERDOWN the clock of this node/);
     const own = await keyOwnedBy(ring, ([first]) => first === 1, 'own');
-    // Once it has handed over, another node runs it, by its own clock.
+    // Once the node has stepped down, another node runs the script with a correct clock.
     await ring.time.advance(100);
     expect(await ring.run(1, 'EVAL', 'return redis.call("INCR", KEYS[1])', 1, own)).to.equal(1);
     expect(await ring.run(2, 'SET', own, 'later')).to.equal('+OK');
@@ -122,12 +122,12 @@ describe('a simulated ring', () => {
   });
 
   for (const nodes of [2, 3]) {
-    it(`names no write by a clock that has just jumped, in a ring of ${nodes}`, async () => {
-      // One of two is to be enough for FLUSHALL.
+    it(`does not timestamp writes with a clock that has just jumped, in a ring of ${nodes}`, async () => {
+      // Lower W so that FLUSHALL succeeds with one of two nodes down.
       const ring = await new SimRing(32, { nodes, quorum: [3, 2, nodes - 1] }).found();
       ring.at(1).offsetMs = 30 * 86_400_000;
       const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
-      // All at once: the next ping tells the node that its clock is wrong.
+      // Send all writes at once, before the next ping reveals the clock skew.
       const answers = keys.map((key) => ring.connect(1).send('SET', key, 'x', 'EX', 60));
       expect(new Set(await ring.time.run(Promise.all(answers)))).to.deep.equal(new Set(['+OK']));
       for (const key of keys) expect(await ring.run(0, 'TTL', key), key).to.be.within(59, 60);
@@ -141,7 +141,7 @@ describe('a simulated ring', () => {
     });
   }
 
-  it('answers no GET with an older value than the SET before it, clocks 50 ms apart', async () => {
+  it('returns the latest SET from any node when clocks are off by up to 50 ms', async () => {
     const ring = await found(2, { nodes: 5, offsetsMs: [0, 50, -50, 25, -25] });
     const random = new SeededRandom(2);
     const pair = async (client: number): Promise<void> => {
@@ -160,7 +160,7 @@ describe('a simulated ring', () => {
     await ring.time.run(Promise.all(Array.from({ length: 10 }, (_, client) => pair(client))));
   });
 
-  it('counts every INCR of twenty clients through all nodes once', async () => {
+  it('applies each INCR exactly once for twenty clients spread over all nodes', async () => {
     const ring = await found(3, { nodes: 5 });
     const client = async (index: number): Promise<void> => {
       const session = ring.session(index % 5);
@@ -172,7 +172,7 @@ describe('a simulated ring', () => {
     expect(await ring.run(4, 'GET', 'n')).to.equal('500');
   });
 
-  it('lets no two of twenty racers exchange the same value, looking in an EXEC or before it', async () => {
+  it('never lets two racing transactions replace the same value, with or without WATCH', async () => {
     for (const seed of [1, 2, 3, 4, 5]) {
       const ring = await found(seed, { nodes: 3 });
       await ring.run(0, 'SET', 'baton', 'nobody');
@@ -197,7 +197,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('counts on while a node comes back and another is too busy to be heard', async () => {
+  it('returns unique INCR results while one node restarts and another is paused', async () => {
     const ring = await found(5, { nodes: 3 });
     const key = await keyOwnedBy(ring, ([first]) => first === 0);
     const told: unknown[] = [];
@@ -225,7 +225,7 @@ describe('a simulated ring', () => {
     expect(new Set(numbers).size).to.equal(numbers.length);
   });
 
-  it('counts on while a node comes back, however late its link to a member is ready', async () => {
+  it('returns unique INCR results when a restarted node is slow to reach one member', async () => {
     for (const late of [1, 2]) {
       const ring = await found(5, { nodes: 3 });
       const key = await keyOwnedBy(ring, ([first]) => first === 0);
@@ -242,7 +242,7 @@ describe('a simulated ring', () => {
       });
       await ring.time.advance(1200);
       mend();
-      await ring.until(() => ring.at(0).isUp, 5000, 'it has come back');
+      await ring.until(() => ring.at(0).isUp, 5000, 'the restarted node is up');
       await ring.time.advance(500);
       clients.cancel();
       await ring.time.advance(100);
@@ -252,7 +252,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('counts on while links between its nodes break and are made again', async () => {
+  it('returns unique INCR results while peer connections are reset', async () => {
     const ring = await found(1, { nodes: 3 });
     const told: unknown[] = [];
     const clients = ring.time.timers().every(20, () => {
@@ -270,21 +270,21 @@ describe('a simulated ring', () => {
     await ring.time.advance(200);
     clients.cancel();
     await ring.time.advance(100);
-    // What was under way on a link that broke may have happened.
+    // A request in flight on a broken link has an unknown outcome.
     const numbers = told.filter((answer) => !`${answer}`.includes('UNCERTAIN'));
     expect(numbers).to.have.length.above(800);
     expect(new Set(numbers).size).to.equal(numbers.length);
     expect(told.length - numbers.length).to.be.below(20);
   });
 
-  it('takes a node back at once, though what others began before moves on to it', async () => {
+  it('restarts a node promptly even when earlier requests are rerouted to it', async () => {
     const ring = await found(12, { nodes: 3 });
     const [first = 0, second = 0, client = 0] = await ownersOf(ring, 'counter');
     await ring.time.run(ring.stop(first));
     const isUp = ring.start(first);
-    // It has asked the others to let it coordinate.
+    // By now the restarted node has asked its peers for leadership.
     await ring.time.advance(24);
-    // The second owner stands still for so long that it hands over what it is asked meanwhile.
+    // Pause the second owner long enough that it steps down and its requests are rerouted.
     ring.pause(second);
     const counted: PromiseLike<unknown>[] = [];
     for (let count = 0; count < 65; count += 1) {
@@ -298,7 +298,7 @@ describe('a simulated ring', () => {
     expect(new Set(await ring.time.run(Promise.all(counted))).size).to.equal(65);
   });
 
-  it('writes on in each half, once the other half counts as down', async () => {
+  it('accepts writes on both sides of a network partition once peers are marked down', async () => {
     const ring = await found(9, { nodes: 5 });
     cutApart(ring, [0, 1], [2, 3, 4]);
     const connections = [0, 2].map((node) => ring.connect(node));
@@ -315,7 +315,7 @@ describe('a simulated ring', () => {
     expect(ring.time.nowMs - beganMs).to.be.below(2000);
   });
 
-  it('keeps a later SET when the earlier one arrives at its coordinator late', async () => {
+  it('keeps a later SET when an earlier one reaches its coordinator late', async () => {
     const ring = await found(8, { nodes: 3 });
     const values: string[] = [];
     for (let afterMs = 0; afterMs < 0.8; afterMs += 0.05) {
@@ -337,7 +337,7 @@ describe('a simulated ring', () => {
     expect(values.filter((text) => !text.endsWith('later'))).to.deep.equal([]);
   });
 
-  it('counts on from what others counted while the first owner stood still', async () => {
+  it('keeps increments that another owner applied while the coordinator was paused', async () => {
     const ring = await found(7, { nodes: 3 });
     const lost: string[] = [];
     for (let afterMs = 0.5; afterMs < 6; afterMs += 0.25) {
@@ -356,7 +356,7 @@ describe('a simulated ring', () => {
     expect(lost).to.deep.equal([]);
   });
 
-  it('has a transaction as a whole or not at all, whenever all nodes lost power under it', async () => {
+  it('keeps a transaction atomic when all nodes lose power at any point during it', async () => {
     const ring = await found(4, { nodes: 3 });
     const halves: string[] = [];
     for (let afterMs = 0.5; afterMs < 12; afterMs += 0.5) {
@@ -379,7 +379,7 @@ describe('a simulated ring', () => {
     expect(halves).to.deep.equal([]);
   });
 
-  it('changes all keys of a command for a connection that tracks, after a DEL too', async () => {
+  it('applies multi-key writes on a context-tracking connection, including after DEL', async () => {
     const ring = await found(4, { nodes: 3 });
     for (const node of ring.machines.keys()) {
       const connection = ring.connect(node);
@@ -398,7 +398,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('says that the owners of a key are out of reach, and not that its name is wrong', async () => {
+  it("returns UNAVAILABLE rather than CROSSSLOT when a key's owners are unreachable", async () => {
     const ring = await found(4, { nodes: 4 });
     const key = await keyOwnedBy(ring, (owners) => !owners.includes(0));
     cutApart(ring, [0], [1, 2, 3]);
@@ -413,7 +413,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('serves through a node that was cut off as soon as packets get through', async () => {
+  it('serves requests through an isolated node soon after its partition heals', async () => {
     const ring = await found(4, { nodes: 3 });
     for (const forMs of [4100, 4700, 5300, 5900]) {
       const mend = cutApart(ring, [0], [1, 2]);
@@ -424,7 +424,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('reads collections on while their coordinator stands still, and repeats no script', async () => {
+  it('retries collection reads, but not scripts, when the coordinator is paused', async () => {
     const ring = await found(4, { nodes: 3 });
     await ring.run(0, 'RPUSH', 'list', 'a', 'b');
     const [first = 0, second = 0] = await ownersOf(ring, 'list');
@@ -439,7 +439,7 @@ describe('a simulated ring', () => {
     expect(await ring.run(second, 'GET', '{list}count')).to.be.oneOf([null, '1']);
   });
 
-  it('lets one of twenty racers win a SET NX', async () => {
+  it('grants SET NX to exactly one of twenty racing clients', async () => {
     const ring = await found(4, { nodes: 3 });
     for (let race = 0; race < 20; race += 1) {
       const answers = await ring.time.run(
@@ -460,7 +460,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('goes on with one of two nodes under quorum 2 1 1, whichever dies', async () => {
+  it('stays available with quorum 2 1 1 when either of two nodes crashes', async () => {
     for (const dead of [0, 1]) {
       const other = 1 - dead;
       const ring = await found(5 + dead, { nodes: 2, quorum: [2, 1, 1] });
@@ -472,7 +472,11 @@ describe('a simulated ring', () => {
       expect(await ring.run(other, 'MGET', 'before', 'alone')).to.deep.equal(['x', 'y']);
       expect(await ring.run(other, 'INCR', 'n')).to.equal(1);
       await ring.startAll();
-      await ring.until(async () => (await hintsOf(ring)) === 0, tenSecondsMs, 'hints are gone');
+      await ring.until(
+        async () => (await hintsOf(ring)) === 0,
+        tenSecondsMs,
+        'all hints are delivered',
+      );
       for (const [key, value] of [
         ['before', 'x'],
         ['alone', 'y'],
@@ -484,7 +488,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('takes writes on both sides of a split and brings them together afterwards', async () => {
+  it('accepts writes on both sides of a network partition and merges them afterwards', async () => {
     const ring = await found(7, { nodes: 5 });
     const [few, many] = [
       [0, 1],
@@ -507,7 +511,7 @@ describe('a simulated ring', () => {
     expect(await ring.run(1, 'SET', 'left-only', 'l')).to.equal('+OK');
     expect(await ring.run(2, 'SET', 'right-only', 'r')).to.equal('+OK');
     mend();
-    await ring.until(async () => (await hintsOf(ring)) === 0, 20_000, 'hints are gone');
+    await ring.until(async () => (await hintsOf(ring)) === 0, 20_000, 'all hints are delivered');
     for (const node of ring.machines.keys()) {
       const [, values] = (await ring.run(node, 'DYN.GET', shared)) as [string, string[]];
       expect([...values].sort()).to.deep.equal(['left', 'right']);
@@ -515,7 +519,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('refuses with quorum-strict what has too few owners on this side', async () => {
+  it('refuses a write under quorum-strict when too few owners are reachable', async () => {
     const ring = await found(8, { nodes: 5, directives: { 'quorum-strict': 'yes' } });
     const [few, many] = [
       [0, 1],
@@ -533,7 +537,7 @@ describe('a simulated ring', () => {
     expect(await ring.run(0, 'GET', far)).to.equal('y');
   });
 
-  it('loses no acknowledged write when all nodes lose power at once, and needs no seeds', async () => {
+  it('loses no acknowledged write when all nodes lose power with appendfsync always', async () => {
     const ring = await found(9, { nodes: 3, directives: { appendfsync: 'always' } });
     const acknowledged = new Map<string, string>();
     const begun: unknown[] = [];
@@ -556,7 +560,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('is up again at once after the death of all, however busy clients are meanwhile', async () => {
+  it('restarts promptly under client load after all nodes crash', async () => {
     const ring = await new SimRing(31, { nodes: 5 }).found();
     for (let round = 0; round < 8; round += 1) {
       for (const node of ring.present) ring.crash(node, 'process');
@@ -572,7 +576,7 @@ describe('a simulated ring', () => {
         }
         return ring.present.every((node) => ring.at(node).isUp);
       };
-      await ring.until(allUp, 10_000, 'all are up');
+      await ring.until(allUp, 10_000, 'all nodes are up');
       expect(ring.time.nowMs - began, `round ${round}`).to.be.below(3000);
     }
   });

@@ -1,4 +1,4 @@
-/** Rows that go bad on the disk of a node that runs, after its check at the start. */
+/** Rows that become corrupt on a running node, after its startup check has passed. */
 import { expect } from 'chai';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
@@ -14,7 +14,10 @@ function rowsIn(rows: ReadonlyMap<string, Buffer>): string[] {
   return [...rows.keys()].filter((name) => name[0] === 'd' && name.includes(key)).sort();
 }
 
-/** The first owner has the key on its disk and not in memory. `rows`: of the key, its own first. */
+/**
+ * Creates a ring whose coordinator has the key on disk but not cached. The returned `rows` are the
+ * key's row names, with the metadata record first.
+ */
 async function stored(nodes: number, setup: readonly string[], seed = 1) {
   const ring = await new SimRing(seed, { nodes }).found();
   await runAll(ring, 0, setup);
@@ -32,7 +35,7 @@ async function stored(nodes: number, setup: readonly string[], seed = 1) {
   return { ring, owner, rows, flip };
 }
 
-describe('a ring in which a row goes bad at the first owner', () => {
+describe('a corrupt row on the coordinator', () => {
   const cases = [
     { setup: [small], lines: [`HGETALL ${key}`] },
     { setup: [small], lines: [`HGET ${key} a`, `HINCRBY ${key} b 1`] },
@@ -44,7 +47,7 @@ describe('a ring in which a row goes bad at the first owner', () => {
   ];
 
   for (const { setup, lines } of cases) {
-    it(`answers as without it, and loses nothing: ${lines.join(', ')}`, async () => {
+    it(`changes no reply and loses no data: ${lines.join(', ')}`, async () => {
       const story = async (row: number | undefined, seed: number) => {
         const { ring, owner, rows, flip } = await stored(3, setup, seed);
         if (row !== undefined) flip(rows[row]);
@@ -62,7 +65,7 @@ describe('a ring in which a row goes bad at the first owner', () => {
     });
   }
 
-  it('gets back a field whose name has changed on the disk', async () => {
+  it('recovers a hash field whose name was corrupted on disk', async () => {
     const { ring, owner, rows } = await stored(3, [small]);
     const { disk } = ring.at(owner);
     const name = rows.at(-1) ?? '';
@@ -72,13 +75,13 @@ describe('a ring in which a row goes bad at the first owner', () => {
     expect(replies).to.deep.equal([1, ['2']]);
   });
 
-  it('repairs it although a sound copy is in memory', async () => {
+  it('repairs a corrupt row even if a valid copy is cached', async () => {
     const { ring, owner, rows, flip } = await stored(3, [small, `SET {${key}} text`]);
     const field = rows.find((name) => name.includes(`\x06${key}`) && name.endsWith('b')) ?? '';
     await ring.run(owner, 'HSET', key, 'b', 3);
     await ring.time.advance(5000);
     flip(field);
-    // One row that is found corrupt has all others checked.
+    // Finding one corrupt row triggers a check of all the others.
     flip(rows.find((name) => name.includes(`{${key}}`)));
     expect(await ring.run(owner, 'GET', `{${key}}`)).to.equal('text');
     const isRepaired = async (): Promise<boolean> =>
@@ -91,10 +94,13 @@ describe('a ring in which a row goes bad at the first owner', () => {
   });
 });
 
-describe('a ring in which one owner has missed a write, and the row goes bad at another', () => {
+describe('a write that one owner missed and another holds in a corrupt row', () => {
   const copying = [peerKinds.replicate, peerKinds.replicateAll];
 
-  /** `missed`, `bad`, `down`: places among the owners. The last row of the key goes bad. */
+  /**
+   * Corrupts the key's last row and returns the replies to `lines`. `missed`, `bad` and `down` are
+   * positions in the key's preference list.
+   */
   async function answers(
     setup: readonly [before: string, ...missed: string[]],
     { missed, bad, down }: { missed: number; bad: number; down?: number },
@@ -122,12 +128,12 @@ describe('a ring in which one owner has missed a write, and the row goes bad at 
     return runAll(ring, owner(0), lines);
   }
 
-  it('takes no answer for whole that lacks the row', async () => {
+  it('does not treat a replica with a corrupt chunk as complete', async () => {
     const replies = await answers(['PING', ...crated], { missed: 0, bad: 2 }, [`HLEN ${key}`]);
     expect(replies).to.deep.equal([1500]);
   });
 
-  it('does not repair it from the one that has missed it', async () => {
+  it('does not repair a corrupt row from the stale owner', async () => {
     const setup = [small, `HSET ${key} b 5`] as const;
     const increment = [`HINCRBY ${key} b 1`];
     expect(await answers(setup, { missed: 1, bad: 0 }, increment)).to.deep.equal([6]);
@@ -135,15 +141,18 @@ describe('a ring in which one owner has missed a write, and the row goes bad at 
     expect(reply).to.match(/^-UNAVAILABLE/);
   });
 
-  it('refuses while the only sound copy is away', async () => {
+  it('refuses reads while the only valid replica is down', async () => {
     const where = { missed: 1, bad: 0, down: 2 };
     const [reply] = await answers(['PING', ...crated], where, [`HLEN ${key}`]);
     expect(reply).to.match(/^-UNAVAILABLE/);
   });
 });
 
-describe('a corrupt element of a collection in memory, whose only sound copy is away', () => {
-  /** The second owner has missed `missed`, the third is down, and the row is bad at the first. */
+describe('a corrupt element of a cached collection whose only valid replica is down', () => {
+  /**
+   * Sets up a corrupt row on the first owner, while the second lacks `missed` and the third is
+   * down.
+   */
   async function holed(missed: string) {
     const ring = await new SimRing(1, {
       nodes: 3,
@@ -178,7 +187,7 @@ describe('a corrupt element of a collection in memory, whose only sound copy is 
     ['HSET victim b 5', '5'],
     ['HDEL victim b', null],
   ] as const) {
-    it(`is not replaced by the copy that has missed ${missed}`, async () => {
+    it(`is not repaired from a replica that missed ${missed}`, async () => {
       const { ring, bad, heal } = await holed(missed);
       await runAll(ring, bad, ['PERSIST victim', 'HGETALL victim']);
       await restart(ring, bad);
@@ -189,7 +198,7 @@ describe('a corrupt element of a collection in memory, whose only sound copy is 
     });
   }
 
-  it('does not outlast a plain SET', async () => {
+  it('does not reappear after SET overwrites its key', async () => {
     const { ring, bad, stale } = await holed('PING');
     expect(await runAll(ring, bad, ['SET victim text'])).to.deep.equal(['+OK']);
     await ring.time.advance(5000);
@@ -198,8 +207,8 @@ describe('a corrupt element of a collection in memory, whose only sound copy is 
   });
 });
 
-describe('a corrupt element that is looked up while all owners are there', () => {
-  it('is repaired before the answer', async () => {
+describe('a corrupt element that is read while all owners are up', () => {
+  it('is repaired before the reply is sent', async () => {
     for (let seed = 1; seed <= 8; seed += 1) {
       const ring = await new SimRing(seed, { nodes: 3 }).found();
       await runAll(ring, 0, ['HSET victim a 1 b 2']);
@@ -212,8 +221,8 @@ describe('a corrupt element that is looked up while all owners are there', () =>
   });
 });
 
-describe('a damaged node', () => {
-  it('has a key repaired that only a scan has come upon', async () => {
+describe('a node with damaged storage', () => {
+  it('repairs a corrupt key that only a scan has encountered', async () => {
     const { ring, owner, rows, flip } = await stored(3, [`SET ${key} text`]);
     flip(rows[0]);
     await ring.run(owner, 'KEYS', '*');
@@ -222,7 +231,7 @@ describe('a damaged node', () => {
     await ring.until(isRepaired, 120_000, 'the row is replaced');
   });
 
-  it('says so when a block of a collection cannot be read', async () => {
+  it('returns an error and reports degraded storage when a collection block is unreadable', async () => {
     const { ring, owner, rows } = await stored(3, [small]);
     ring.at(owner).disk.unreadable = (bytes) => bytes.toString('latin1') === rows[1];
     expect(await ring.run(owner, 'HLEN', key)).to.match(/^-UNAVAILABLE/);
@@ -230,7 +239,7 @@ describe('a damaged node', () => {
     expect((await ring.info(owner)).get('storage_state')).to.equal('degraded');
   });
 
-  it('holds up no other one while it cannot open its storage again', async () => {
+  it('does not block writes through other nodes while its storage cannot be reopened', async () => {
     const counters = [...'abcdef'];
     const setup = [key, ...counters].map((name) => `SET ${name} 1`);
     const { ring, owner, rows, flip } = await stored(3, setup);
@@ -242,9 +251,9 @@ describe('a damaged node', () => {
   });
 });
 
-describe('a node that is alone with a corrupt row', () => {
+describe('a single node with a corrupt row', () => {
   for (const cure of [[`DEL ${key}`], [`SET ${key} text`, `DEL ${key}`]]) {
-    it(`shows nothing of the collection again after ${cure.join(', ')}`, async () => {
+    it(`resurrects no elements of a corrupt collection after ${cure.join(', ')}`, async () => {
       for (const row of [0, 1, 2]) {
         const { ring, rows, flip } = await stored(1, [small]);
         flip(rows[row]);
@@ -255,7 +264,7 @@ describe('a node that is alone with a corrupt row', () => {
     });
   }
 
-  it('takes the key from a dump with DYN.LOAD REPLACE', async () => {
+  it('restores a corrupt key from a dump with DYN.LOAD REPLACE', async () => {
     for (const row of [0, 1, 2]) {
       const { ring, rows, flip } = await stored(1, [small, 'SAVE', `HINCRBY ${key} a 1`]);
       flip(rows[row]);
@@ -264,7 +273,7 @@ describe('a node that is alone with a corrupt row', () => {
     }
   });
 
-  it('keeps the last dump from before, however often it saves', async () => {
+  it('keeps the last dump taken before the corruption across repeated SAVEs', async () => {
     for (const row of [0, 1]) {
       const { ring, rows, flip } = await stored(1, [small, 'SAVE']);
       flip(rows[row]);
@@ -275,12 +284,12 @@ describe('a node that is alone with a corrupt row', () => {
   });
 });
 
-describe('a corrupt row whose only sound copy is away', () => {
+describe('a corrupt row whose only valid replica is down', () => {
   for (const [add, get] of [
     ['INCRBY victim', 'GET victim'],
     ['HINCRBY victim b', 'HGET victim b'],
   ] as const) {
-    it(`is not replaced by a late hint: ${add}`, async () => {
+    it(`is not replaced by a stale hint: ${add}`, async () => {
       const ring = await new SimRing(1, { nodes: 3 }).found();
       const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
       const [stale = 0, sound = 0, bad = 0] = names.map((name) => Number(name.slice(1)) - 1);
@@ -315,7 +324,7 @@ describe('a row that is corrupt at two of three owners', () => {
     [small, `HGET ${key} b`, '2'],
     [small, `HLEN ${key}`, 2],
   ] as const) {
-    it(`is repaired from the third, whichever that is: ${read}`, async () => {
+    it(`is repaired from whichever owner holds the valid replica: ${read}`, async () => {
       for (const sound of [0, 1, 2]) {
         const ring = await new SimRing(sound, { nodes: 3 }).found();
         await runAll(ring, 0, [write]);
@@ -334,7 +343,7 @@ describe('a row that is corrupt at two of three owners', () => {
     });
   }
 
-  it('is not said to be missing because the third has never had it', async () => {
+  it('returns an error instead of nil when the third owner never had the key', async () => {
     const ring = await new SimRing(1, {
       nodes: 3,
       directives: { 'hint-quota-bytes': '0' },
@@ -350,7 +359,7 @@ describe('a row that is corrupt at two of three owners', () => {
     expect(await ring.run(0, 'GET', key)).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
   });
 
-  it('takes a hint once it is repaired', async () => {
+  it('accepts a pending hint once the row is repaired', async () => {
     const ring = await new SimRing(2, { nodes: 3 }).found();
     await runAll(ring, 0, [`SET ${key} old`]);
     await ring.time.run(ring.stop(2));
@@ -369,7 +378,7 @@ describe('a row that is corrupt at two of three owners', () => {
 });
 
 describe('a row that is corrupt at all its owners', () => {
-  it('is replaced by the copy of a node that leaves', async () => {
+  it('is repaired from the replica on a leaving node', async () => {
     const ring = await new SimRing(1, { nodes: 3 }).found();
     const owners = async () => `${await ring.run(1, 'DYN.RING', 'OWNERS', key)}`;
     await runAll(ring, 0, [`SET ${key} 1`]);
@@ -377,7 +386,11 @@ describe('a row that is corrupt at all its owners', () => {
     for (const node of [1, 2]) await restart(ring, node);
     for (const node of [1, 2]) flipRow(ring, node, lastRowOf(ring, node, key));
     await ring.run(0, 'DYN.RING', 'LEAVE', 'n1');
-    await ring.until(async () => !(await owners()).includes('n1'), 60_000, 'it owns nothing');
+    await ring.until(
+      async () => !(await owners()).includes('n1'),
+      60_000,
+      'n1 no longer owns the key',
+    );
     expect(await ring.run(1, 'GET', key)).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
     await ring.time.advance(60_000);
     expect((await ring.info(0)).get('records')).to.equal('0');

@@ -1,4 +1,4 @@
-/** What the specs of corrupt rows do to a simulated ring. */
+/** Helpers for the tests of corrupt rows in a simulated ring. */
 import { expect } from 'chai';
 import type { SimRing } from './sim-ring.ts';
 

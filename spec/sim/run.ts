@@ -1,24 +1,27 @@
 /**
- * `npm run sim`: runs of the simulated ring, each decided by its seed, on all cores.
+ * `npm run sim`: runs deterministic simulations of a ring on all cores, one per seed.
  *
- *   --seed S       the first seed (1)
- *   --runs K       so many seeds from there on (1 with --seed, else 2000)
- *   --trace        prints the whole trace of the first run
- *   --hash         prints the hash of each trace: equal for equal seeds, in every process
- *   --shrink       the smallest plan that fails as this seed does, as a table; --json prints it
- *   --mutant NAME  over code with this fault planted (mutants.ts)
- *   --only KIND    plans of one size (sizes.ts): small, usual, large, swinging, patient; or changing:
- *                  those that change the ring; or amnesia, carts, overwrites, queues, sessions or
- *                  transfers, whose clients go about their errands (errands.ts); or linear: plans
- *                  of their own (linear-plan.ts), which ask whether the ring answers as one Redis
- *                  would, and of these with one trouble alone linear-healthy, -crowd, -pauses,
- *                  -restarts, -clocks; or bootstrap: creating a ring from partial DNS answers
- *                  `--only databases` raises the number of databases (databases.ts)
- *   --mutants      each mutant until it is found, as `npm run mutants` does; fails if one is not
- *                  found within its budget of runs (mutants.ts); with --mutant A,B only these
+ *   --seed S       first seed (default 1)
+ *   --runs K       number of seeds to run (default 1 with --seed, otherwise 2000)
+ *   --trace        print the full trace of each passing run
+ *   --hash         print the hash of each trace, which is the same for a seed in every process
+ *   --shrink       print the smallest plan that fails like this seed; --json adds it as JSON
+ *   --mutant NAME  run with this deliberate bug applied (mutants.ts)
+ *   --only KIND    run only one kind of plan:
+ *                    small, usual, large, swinging, patient: one plan size (sizes.ts)
+ *                    changing: plans that change the ring
+ *                    amnesia, carts, overwrites, queues, sessions, transfers: application
+ *                      workloads (errands.ts)
+ *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
+ *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
+ *                    bootstrap: create a ring from partial DNS answers
+ *                    databases: raise the number of databases (databases.ts)
+ *   --mutants      run each mutant until it is detected, like `npm run mutants`, and fail if one
+ *                  survives its budget of runs (mutants.ts); --mutant A,B selects a subset
  *
- * What failed is printed with its trace and the command that repeats it; exit code 1. So it is if
- * `enoughRuns` or more never reached a rare state of `sometimes.ts`.
+ * Failures are printed with their trace and a command that reproduces them, and the exit code is 1.
+ * A campaign of at least `minRunsForCoverage` runs also fails if it misses a state in
+ * `sometimes.ts`.
  */
 
 import { parseOptions, refuse } from '../support/script-options.ts';
@@ -32,7 +35,7 @@ import { shrink, spaceTimeTable } from './shrink.ts';
 import { type Outcome, simulate } from './simulate.ts';
 import { enoughRuns, neverReached } from './sometimes.ts';
 
-/** A line is printed after so many runs. */
+/** Number of runs between progress lines. */
 const runsPerLine = 1000;
 const traceLinesMax = 400;
 const tracesMax = 2;
@@ -135,7 +138,7 @@ async function huntMutants(): Promise<number> {
   return missed > 0 ? 1 : 0;
 }
 
-/** The first run that fails with the mutant, and only with it. */
+/** Returns the first run that fails with the mutant and passes without it. */
 async function hunt({
   name,
   only = 'usual',
@@ -159,7 +162,7 @@ async function hunt({
   return undefined;
 }
 
-/** A failure may be a whole story. */
+/** Returns the first line of the first failure, which may span many lines. */
 function headOf([first = '']: readonly string[]): string {
   return first.split('\n', 1)[0] ?? '';
 }

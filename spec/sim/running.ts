@@ -1,4 +1,4 @@
-/** An operation that has begun, what its judges must know of it, and the judges. */
+/** Types shared by the checkers: the record of a started operation, and their common context. */
 
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
@@ -14,30 +14,30 @@ import type { Operation } from './workload.ts';
 export interface Running {
   readonly operation: Operation;
   state: State;
-  /** The node that it is at: a scan moves on. */
+  /** The node that is serving the operation. It changes between the pages of a scan. */
   node: number;
   readonly connection: SimConnection;
-  /** R and W of its connection. */
+  /** The read and write quorums of the connection. */
   readonly r: number;
   readonly w: number;
-  /** The least N of the ring while it ran: neither R nor W is more. */
+  /** The lowest replication factor during the operation, which caps R and W. */
   n: number;
   readonly tracks: boolean;
   readonly context: string;
-  /** Of a DYN.DEL: what it removes. */
+  /** For DYN.DEL, the versions that it deletes. */
   readonly removal: VersionVector;
-  /** What each node went by when it began, if there was a change. */
+  /** The layouts that each host used when the operation started, if a change was in progress. */
   readonly tables: ReadonlyMap<string, readonly Layout[]> | undefined;
   readonly begunAtMs: number;
   endedAtMs: number;
   reply: unknown;
-  /** Nodes that could take part at some moment of it. */
+  /** Nodes that were reachable at some point during the operation. */
   readonly reached: Set<number>;
-  /** Nodes that held hints of the key when it began. */
+  /** Nodes that held hints for the key when the operation started. */
   readonly hinted: readonly number[];
-  /** Nodes that lost data while it ran: they may have held the write. */
+  /** Nodes that lost data during the operation, and so may have held its write. */
   readonly robbed: Set<number>;
-  /** The node could not answer in time. */
+  /** True if a fault, such as a pause, excuses a late reply. */
   hindered: boolean;
 }
 
@@ -47,22 +47,22 @@ export interface Referee {
   readonly copies: Copies;
   readonly layouts: Layouts;
   readonly transitions: Transitions;
-  /** Since when nothing is wrong with the ring; Infinity: something is. */
+  /** Returns the time at which the last fault ended, or Infinity while a fault is active. */
   calmSinceMs(): number;
   complain(invariant: string, text: string): void;
-  /** A rare state was reached. */
+  /** Records that the run reached a rare state, for coverage. */
   mark(name: string): void;
 }
 
-/** What the judges ask of the clients. */
+/** The checkers' view of the client operations. */
 export interface History {
   stateOf(operation: number): State | undefined;
-  /** All that may have changed the key, in the order of their beginning. */
+  /** Returns all operations that may have changed the key, in start order. */
   changesOf(key: string): readonly Running[];
   isFlushed(writes: readonly { readonly order: number }[]): boolean;
-  /** Written before the run, left alone since. */
+  /** Keys that were written before the run and are never modified. */
   readonly coldKeys: readonly string[];
-  /** Some node has lost data that it had acknowledged. */
+  /** True if any node has lost data that it had acknowledged. */
   readonly anyRobbed: boolean;
   readonly anyFlush: boolean;
 }

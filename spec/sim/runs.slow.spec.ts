@@ -1,4 +1,6 @@
-/** Random runs of the whole ring, those that failed once, and proof that they would notice. */
+/**
+ * Random whole-ring simulations, previously failing plans, and checks that mutants are detected.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -12,8 +14,8 @@ import { type Outcome, simulate } from './simulate.ts';
 
 const smokeRuns = 24;
 /**
- * Found within few runs; `npm run mutants` hunts them all. Each hunt begins with the seed that has
- * found the mutant before, and goes on from there if that one means another run by now.
+ * Mutants that are detected quickly; `npm run mutants` checks all of them. Each search starts at
+ * the seed that last detected the mutant, and continues from there if that seed no longer does.
  */
 const firstSeeds = new Map([
   ['B7', 183],
@@ -35,18 +37,18 @@ function expectSound({ seed, failures, trace }: Outcome): void {
   expect(failures, `npm run sim -- --seed ${seed}\n${story}\n`).to.deep.equal([]);
 }
 
-describe('runs of the simulated ring', () => {
-  it('keep every invariant', async () => {
+describe('the ring simulator', () => {
+  it('finds no invariant violation in random plans', async () => {
     for (let run = 0; run < smokeRuns; run += 1) {
       expectSound(await simulate(planOf(1_000_000 + run)));
     }
   });
 
   for (const [only, runs, rule] of [
-    ['carts', 12, 'lose nothing from carts, and bring nothing back'],
-    ['overwrites', 8, 'lose nothing from keys that hold strings and collections in turn'],
-    ['amnesia', 8, 'let a node that has lost fields delete only those that it shows'],
-    ['transfers', 8, 'show transactions and scripts as a whole, or not at all'],
+    ['carts', 12, 'finds no lost or resurrected fields in the cart workload'],
+    ['overwrites', 8, 'finds no lost writes when strings and collections overwrite each other'],
+    ['amnesia', 8, 'finds that a node with data loss deletes only the fields that it has seen'],
+    ['transfers', 8, 'finds transactions and scripts atomic in the bank workload'],
   ] as const) {
     it(rule, async () => {
       for (let seed = 1; seed <= runs; seed += 1) {
@@ -57,19 +59,19 @@ describe('runs of the simulated ring', () => {
   }
 
   for (const { was, plan } of regressions) {
-    it(`keep every invariant in the plan that once found: ${was}`, async () => {
+    it(`finds no violation in the regression plan for: ${was}`, async () => {
       expectSound(await simulate(plan));
     });
   }
 
-  it('are the same in two processes', async () => {
+  it('produces the same trace for a seed in two processes', async () => {
     const hashes: string[] = [];
     await new Campaign({ first: 42, runs: 1, failuresMax: 1 }).run(({ hash }) => hashes.push(hash));
     expect(hashes).to.deep.equal([(await simulate(planOf(42))).hash]);
     expect(hashes).to.not.deep.equal([(await simulate(planOf(43))).hash]);
   });
 
-  it('can plant every mutant and every broken build in the code as it is', () => {
+  it('can apply every mutant and broken build to the current source', () => {
     for (const { name, edits } of [...mutants, ...brokenBuilds]) {
       for (const { file, find } of edits) {
         const source = readFileSync(join(root, file), 'utf8');
@@ -79,7 +81,7 @@ describe('runs of the simulated ring', () => {
   });
 
   for (const { name, only = 'usual' } of quickMutants) {
-    it(`find the mutant ${name}`, async () => {
+    it(`detects mutant ${name}`, async () => {
       const first = firstSeeds.get(name) ?? 1;
       const hunt = { first, runs: 400, mutant: name, only, failuresMax: 1, workers: 1 };
       const { failed } = await new Campaign(hunt).run(() => undefined);

@@ -1,4 +1,4 @@
-/** SSCAN, HSCAN and ZSCAN on a whole node that is written to, killed and started meanwhile. */
+/** SSCAN, HSCAN and ZSCAN on a node that is modified, crashed and restarted between pages. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { SimNode } from './sim-node.ts';
@@ -7,10 +7,10 @@ type Page = readonly [cursor: string, items: readonly string[]];
 
 interface Scan {
   readonly name: string;
-  /** The request that adds these elements. */
+  /** Builds the command that adds the given elements. */
   readonly add: (names: readonly string[]) => readonly string[];
   readonly remove: string;
-  /** Items of the reply for each element. */
+  /** Number of reply items per element. */
   readonly items: number;
 }
 
@@ -35,7 +35,7 @@ const changes = fc.array(fc.tuple(fc.boolean(), fc.nat(400)), { minLength: 1, ma
 
 describe('a scan of a collection', () => {
   for (const { name: scan, add, remove, items } of scans) {
-    it(`shows each element that is there throughout, and ends (${scan})`, async () => {
+    it(`terminates and returns every element that exists throughout the scan (${scan})`, async () => {
       await fc.assert(
         fc.asyncProperty(fc.integer({ min: 5, max: 300 }), changes, async (count, between) => {
           const node = await new SimNode(1).start();

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-describe('a script that a client has loaded', () => {
-  it('is known after every node has restarted, one after the other', async () => {
+describe('SCRIPT LOAD in a ring', () => {
+  it('keeps a loaded script available across a rolling restart', async () => {
     const ring = await new SimRing(45, { nodes: 3 }).found();
     const sha1 = String(await ring.run(0, 'SCRIPT', 'LOAD', 'return 7'));
     for (const node of ring.present) {
@@ -13,7 +13,7 @@ describe('a script that a client has loaded', () => {
     for (const node of ring.present) expect(await ring.run(node, 'EVALSHA', sha1, 0)).to.equal(7);
   });
 
-  it('waits for no member that stands still and counts as down', async () => {
+  it('does not wait for a paused member that is marked down', async () => {
     const ring = await new SimRing(46, { nodes: 3 }).found();
     ring.pause(2);
     await ring.time.advance(1200);
@@ -24,17 +24,17 @@ describe('a script that a client has loaded', () => {
   });
 });
 
-describe('a script that names a key by what it has got', () => {
+describe('a script that derives a key name from a nondeterministic reply', () => {
   const chances = {
     'the time': "local now = redis.call('TIME') return redis.call('INCR', now[1] .. now[2])",
-    'an id': "return redis.call('INCR', redis.call('XADD', 'log', '*', 'a', 'b'))",
+    'a stream entry id': "return redis.call('INCR', redis.call('XADD', 'log', '*', 'a', 'b'))",
     'a random member': "return redis.call('INCR', 'of:' .. redis.call('SPOP', 'many'))",
     'random members': `local all = redis.call('SRANDMEMBER', 'many', 20)
       for _, one in ipairs(all) do redis.call('INCR', 'of:' .. one) end
       return redis.call('GET', 'of:' .. all[1])`,
   };
   for (const [what, script] of Object.entries(chances)) {
-    it(`finds it again: ${what}`, async () => {
+    it(`completes promptly when the key name depends on ${what}`, async () => {
       const ring = await new SimRing(46, { nodes: 3 }).found();
       await ring.run(0, 'SADD', 'many', ...Array.from({ length: 2000 }, (_, member) => member));
       const beganMs = ring.time.nowMs;

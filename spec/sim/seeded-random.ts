@@ -1,13 +1,13 @@
 /**
- * Chance that a seed decides. `stream` gives each part of the world a sequence of its own, so that
- * one that draws more or less does not move the others.
+ * Seeded random numbers. `randomStream` gives each simulated component an independent sequence, so
+ * a change in how many numbers one component consumes does not affect the others.
  */
 import type { Random } from '../../lib/base/runtime/ports.ts';
 
-/** Gives every seed another sequence: a spec that passes only by luck fails with some salt. */
+/** Changes the sequence of every seed, to expose tests that pass only by luck. */
 const salt = Number(process.env['SIM_SALT'] ?? 0);
 
-/** sfc32: small, fast, good enough for schedules. */
+/** The sfc32 generator, which is small, fast and random enough for simulation schedules. */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;
@@ -34,7 +34,7 @@ export class SeededRandom implements Random {
     return Math.floor((this.u32() / 2 ** 32) * below);
   }
 
-  /** Uniform over 0..1. */
+  /** Returns a uniform number in [0, 1). */
   unit(): number {
     return this.u32() / 2 ** 32;
   }
@@ -43,7 +43,7 @@ export class SeededRandom implements Random {
     return this.unit() < probability;
   }
 
-  /** Uniform over both ends. */
+  /** Returns a uniform integer from `from` to `to`, inclusive. */
   between(from: number, to: number): number {
     return from + this.below(to - from + 1);
   }
@@ -73,7 +73,7 @@ export class SeededRandom implements Random {
   }
 }
 
-/** The stream of this name under this seed (FNV-1a of the name stirs the seed). */
+/** Returns the named random stream of a seed, by mixing the name's FNV-1a hash into the seed. */
 export function stream(seed: number, name: string): SeededRandom {
   let hash = 0x811c9dc5;
   for (const char of name) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);

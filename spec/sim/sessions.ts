@@ -1,22 +1,22 @@
 /**
- * Sessions: each is a hash with a time to live that every visit renews. Links are cut, and nodes
- * crash, pause and restart meanwhile. The next visit comes in time, or after the hash has expired,
- * or after the nodes have forgotten it. Each value is written once, so it shows whether it was
- * written before the hash expired:
+ * Web session workload. Each session is a hash whose TTL is renewed on every visit, while links are
+ * cut and nodes crash, pause and restart. The next visit comes before the hash expires, after it
+ * expires, or after it has been purged. Every value is unique, which shows whether it predates the
+ * expiry:
  *
- *   C3  what has expired is never seen again, and does not count; what is written after it shows
+ *   C3  expired fields are never returned or counted again, and later writes are visible
  */
 import { type Errands, type Findings, runErrands } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { Outcome } from './simulate.ts';
 
-/** Clocks differ by less. */
+/** Upper bound on the clock skew between nodes. */
 const slackMs = 100;
-/** A request without an answer may take effect so late. */
+/** How late a request with an unknown outcome may still take effect. */
 const doubtMs = 15_000;
 const fields = ['user', 'cart', 'seen', 'lang'];
 const ttlsMs = [500, 2000, 10_000];
-/** Between two visits; the nodes forget what has expired within minutes. */
+/** Delays between visits. The longest gives the nodes time to purge an expired session. */
 const awayMs = [100, 1000, 5000, 30_000, 200_000];
 
 export function simulateSessions(seed: number): Promise<Outcome> {
@@ -33,7 +33,7 @@ export function simulateSessions(seed: number): Promise<Outcome> {
   });
 }
 
-/** One after the other until the visits are over. */
+/** Injects one fault after another until all clients have finished. */
 async function troubles(
   errands: Errands,
   random: SeededRandom,
@@ -57,16 +57,16 @@ async function troubles(
   }
 }
 
-/** Comes back to one session, through any node. */
+/** A client that repeatedly updates one session through random nodes. */
 class Visitor {
   readonly failures: string[] = [];
   readonly #errands: Errands;
   readonly #random: SeededRandom;
   readonly #key: string;
   #values = 0;
-  /** The values of earlier lives have lower numbers. */
+  /** The first value of the key's current generation. All lower values have expired. */
   #firstOfLife = 1;
-  /** The key may be there until then. */
+  /** The latest time at which the key may still exist. */
   #untilMs = Number.NEGATIVE_INFINITY;
 
   constructor(errands: Errands, random: SeededRandom, key: string) {
@@ -114,8 +114,8 @@ class Visitor {
     if (old.length > 0 || (isNew && added !== count) || Object.keys(shown).length < count) {
       const story = `${this.#key} at ${Math.round(time.nowMs)} ms through n${node + 1}`;
       this.failures.push(
-        `C3: ${story}: HSET of ${count} answered ${added}, there is ${JSON.stringify(shown)}, ` +
-          `and all below ${this.#firstOfLife} has expired`,
+        `C3: ${story}: HSET of ${count} fields returned ${added} and the hash contains ` +
+          `${JSON.stringify(shown)}, but values below ${this.#firstOfLife} have expired`,
       );
     }
   }

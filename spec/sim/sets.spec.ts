@@ -1,13 +1,13 @@
-/** Sets and hashes over a ring that splits: what each side adds and removes, and what is left. */
+/** How concurrent changes to sets and hashes merge after a network partition. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
 const nodes = [0, 1, 2];
 const settleMs = 20_000;
-/** Each side goes on with one owner. */
+/** With R = W = 1, both sides of a partition stay available. */
 const directives = { quorum: '3 1 1' };
 
-/** A ring that has heard `before`, and then each side of a split its own commands. */
+/** Runs `before`, partitions the ring, runs each side's commands and heals the partition. */
 async function afterSplit(
   seed: number,
   before: readonly string[],
@@ -28,7 +28,7 @@ async function afterSplit(
   return ring;
 }
 
-/** What every node answers, once they agree; members and fields in the order of their names. */
+/** Waits until all nodes give the same reply and returns it, sorted if it is an array. */
 async function agreed(ring: SimRing, ...command: string[]): Promise<unknown> {
   let shown: unknown;
   const areAgreed = async (): Promise<boolean> => {
@@ -40,12 +40,12 @@ async function agreed(ring: SimRing, ...command: string[]): Promise<unknown> {
     }
     return answers.size === 1;
   };
-  await ring.until(areAgreed, settleMs, `all nodes answer the same to ${command.join(' ')}`);
+  await ring.until(areAgreed, settleMs, `all nodes give the same reply to ${command.join(' ')}`);
   return shown;
 }
 
-describe('sets and hashes in a simulated ring that splits', () => {
-  it('keep what both sides have added', async () => {
+describe('sets and hashes after a network partition', () => {
+  it('keep the members added on both sides', async () => {
     const ring = await afterSplit(
       51,
       ['SADD cart bread'],
@@ -60,7 +60,7 @@ describe('sets and hashes in a simulated ring that splits', () => {
     expect(await agreed(ring, 'SCARD', 'cart')).to.equal(4);
   });
 
-  it('remove what one side has removed, unless the other has added it again', async () => {
+  it('drop a member removed on one side unless the other side added it again', async () => {
     const ring = await afterSplit(
       52,
       ['SADD cart bread milk beer', 'SADD other milk', 'ZADD ranks 1 a 2 b'],
@@ -79,7 +79,7 @@ describe('sets and hashes in a simulated ring that splits', () => {
     expect(await agreed(ring, 'ZRANGE', 'ranks', '0', '-1')).to.deep.equal(['a']);
   });
 
-  it('keep what was added beside a DEL, and nothing else', async () => {
+  it('keep only the elements written concurrently with a DEL', async () => {
     const ring = await afterSplit(
       53,
       ['SADD cart bread milk', 'HSET user name Ann age 30'],
@@ -95,7 +95,7 @@ describe('sets and hashes in a simulated ring that splits', () => {
     expect(await agreed(ring, 'HGET', 'user', 'name')).to.equal('Bob');
   });
 
-  it('keep the later value of a field, and fields that only one side knows', async () => {
+  it('keep the later value of a conflicting field, and fields written on only one side', async () => {
     const ring = await afterSplit(
       54,
       ['HSET user name Ann age 30'],

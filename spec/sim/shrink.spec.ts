@@ -3,7 +3,9 @@ import { noChaos } from './chaos-transport.ts';
 import { type Plan, planOf } from './plan.ts';
 import { shrink, spaceTimeTable } from './shrink.ts';
 
-/** Fails if operations 3 and 17 and some crash are there, otherwise without a crash. */
+/**
+ * Fails if the plan has operations 3 and 17: with I1 if it also has a crash, otherwise with I22.
+ */
 function judge({ operations, actions }: Plan): Promise<{ readonly failures: readonly string[] }> {
   const has = (id: number): boolean => operations.some((operation) => operation.id === id);
   const crashes = actions.some(({ fault }) => fault.kind === 'crash');
@@ -20,20 +22,20 @@ function planWithCrash(): Plan {
 }
 
 describe('shrink', () => {
-  it('leaves what the same invariant needs to fail, and nothing else', async () => {
+  it('keeps only the operations and faults needed to violate the same invariant', async () => {
     const small = await shrink(planWithCrash(), judge);
     expect(small?.plan.operations.map(({ id }) => id)).to.deep.equal([3, 17]);
     expect(small?.plan.actions.map(({ fault }) => fault.kind)).to.deep.equal(['crash']);
     expect(small?.plan.chaos).to.equal(noChaos);
   });
 
-  it('has nothing to do where nothing fails', async () => {
+  it('returns undefined for a plan that passes', async () => {
     expect(await shrink({ ...planWithCrash(), operations: [] }, judge)).to.equal(undefined);
   });
 
-  it('shows each operation below its node, and faults among them', async () => {
+  it('prints operations and faults in a table with one column per node', async () => {
     const small = await shrink(planWithCrash(), judge);
-    if (small === undefined) throw new Error('it fails');
+    if (small === undefined) throw new Error('expected the plan to fail');
     const lines = spaceTimeTable(small.plan).split('\n');
     expect(lines[0]).to.match(/ms {2}n1 .*n2/);
     expect(lines.length).to.equal(4);

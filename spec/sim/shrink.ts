@@ -1,7 +1,7 @@
 /**
- * Makes the plan of a failing run small: without this half of its faults, without that operation,
- * does it fail still, by the same invariant? (ddmin: Zeller, Hildebrandt, "Simplifying and isolating
- * failure-inducing input", 2002.) What is left is printed with one column for each node.
+ * Shrinks a failing plan by removing faults and operations for as long as it still violates the
+ * same invariant (ddmin: Zeller and Hildebrandt, "Simplifying and isolating failure-inducing
+ * input", 2002). The result is printed with one column per node.
  */
 import { noChaos } from './chaos-transport.ts';
 import { machinesOf, type Plan } from './plan.ts';
@@ -16,7 +16,7 @@ export interface Shrunk<P> {
   readonly runs: number;
 }
 
-/** What a plan has many of. */
+/** The lists in a plan from which items can be removed. */
 interface Parts {
   readonly actions: readonly unknown[];
   readonly operations: readonly unknown[];
@@ -24,13 +24,15 @@ interface Parts {
 
 interface Shrinking<P> {
   run(plan: P): Promise<Pick<Outcome, 'failures'>>;
-  /** Each makes a plan that is easier to read. */
+  /** Transformations that make a plan easier to understand. */
   readonly simplifications: readonly ((plan: P) => P)[];
-  /** Plans that are as small and may fail where this one does not, by chance; itself first. */
+  /**
+   * Returns the plan, followed by equally small variants that may fail where it happens to pass.
+   */
   readonly variants?: (plan: P) => readonly P[];
 }
 
-/** undefined: it does not fail. */
+/** Returns the smallest plan that fails in the same way, or undefined if the plan passes. */
 export function shrink(
   plan: Plan,
   run: Shrinking<Plan>['run'] = simulate,
@@ -38,7 +40,7 @@ export function shrink(
   return shrinkBy(plan, { run, simplifications });
 }
 
-/** The same for plans of another form. */
+/** Like `shrink`, for any type of plan. */
 export async function shrinkBy<P extends Parts>(
   plan: P,
   by: Shrinking<P>,
@@ -50,7 +52,9 @@ export async function shrinkBy<P extends Parts>(
   return shrinker;
 }
 
-/** Worlds without what is not needed. */
+/**
+ * Each removes a feature that may be irrelevant: message faults, clock skew or trailing idle time.
+ */
 const simplifications: readonly ((plan: Plan) => Plan)[] = [
   (plan) => ({ ...plan, chaos: noChaos }),
   (plan) => {
@@ -94,7 +98,7 @@ class Shrinker<P extends Parts> implements Shrunk<P> {
     }
   }
 
-  /** Leaves out ever smaller parts of a list, as long as the run fails as it did. */
+  /** Removes ever smaller slices of a list, as long as the run still fails in the same way. */
   async #minimise(
     list: () => readonly unknown[],
     planWith: (items: readonly unknown[]) => P,
@@ -134,7 +138,7 @@ interface Row {
   readonly text: string;
 }
 
-/** Time runs downwards; each operation stands below the node that was asked. */
+/** Formats a plan as a table in time order, with each event in the column of its node. */
 export function spaceTimeTable(plan: Plan): string {
   const { operations, actions } = plan;
   const rows: Row[] = [

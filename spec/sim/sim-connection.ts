@@ -1,9 +1,10 @@
 /**
- * One connection of a client, without sockets: the rule of `lib/server/clients/connection.ts`. A request that
- * overlaps starts although earlier ones are unanswered; any other starts when nothing is unanswered,
- * and nothing starts until it is answered. Answers leave in the order of the requests.
+ * A client connection without a socket, following the pipelining rules of
+ * `lib/server/clients/connection.ts`. A request that may overlap starts while earlier ones are in
+ * flight. Any other request waits for all earlier ones and blocks later ones. Replies are delivered
+ * in request order.
  *
- * The bytes of a request are the server's own: they are overwritten when it has been handed over.
+ * As in the real server, request buffers are borrowed: they are overwritten after dispatch.
  */
 import { Deferred } from '../../lib/base/later.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
@@ -22,11 +23,11 @@ export class SimConnection {
   readonly session: Session;
   readonly #machine: SimMachine;
   readonly #life: number;
-  /** Calls `run` in a later turn of the machine. */
+  /** Schedules `run` for a later event-loop tick of the machine. */
   readonly #later: (run: () => void) => void;
-  /** Not started yet. */
+  /** Requests that have not started yet. */
   readonly #held: Place[] = [];
-  /** Started, and not all answered. */
+  /** Started requests whose replies have not been delivered yet. */
   readonly #places: Place[] = [];
   #alone = false;
 
@@ -37,12 +38,12 @@ export class SimConnection {
     this.session = machine.session();
   }
 
-  /** Requests without an answer. */
+  /** Number of requests that are awaiting a reply. */
   get open(): number {
     return this.#held.length + this.#places.length;
   }
 
-  /** The answer as plain data, in its turn. */
+  /** Sends a command. Replies are converted to plain data and resolve in request order. */
   send(...words: readonly Word[]): Deferred<unknown> {
     const answer = new Deferred<unknown>();
     this.#held.push({ answer, args: words.map(bytesOf), reply: undefined });

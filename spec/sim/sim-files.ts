@@ -1,6 +1,6 @@
 /**
- * The small files of a simulated disk. A write without sync survives the process; a power cut leaves
- * the new file or the old one.
+ * The auxiliary files of a simulated disk. An unsynced write survives a process crash; after a
+ * power failure the file has either its new or its old contents.
  */
 import { own } from '../../lib/base/bytes.ts';
 import type { Random } from '../../lib/base/runtime/ports.ts';
@@ -8,20 +8,20 @@ import type { LogFile, SmallFiles } from '../../lib/storage/engine/storage.ts';
 
 interface SimFile {
   readonly bytes: Buffer;
-  /** Of a reserved file, whose content does not matter. */
+  /** The size of a file that only reserves space. */
   readonly reservedBytes: number;
 }
 
 export interface SimDisk {
   wait(): Promise<void>;
   freeBytes(): number;
-  /** Throws `full` if there is no room for so many bytes more. */
+  /** Throws a `full` error if the disk has no space for this many more bytes. */
   takeRoom(bytes: number): void;
 }
 
 interface SimLog {
   readonly appended: Buffer[];
-  /** How many of them are on the disk for good. */
+  /** Number of appends that are durable. */
   synced: number;
   inFlight: Buffer | undefined;
 }
@@ -30,7 +30,7 @@ export class SimFiles implements SmallFiles {
   readonly #random: Random;
   readonly #disk: SimDisk;
   readonly #files = new Map<string, SimFile>();
-  /** What was durable under the names whose last write was not synced. */
+  /** The last durable contents of each file whose latest write is unsynced. */
   readonly #durable = new Map<string, SimFile | undefined>();
   readonly #logs = new Map<string, SimLog>();
 
@@ -130,7 +130,7 @@ export class SimFiles implements SmallFiles {
     this.#files.set(name, { bytes: Buffer.concat([before, bytes]), reservedBytes: 0 });
   }
 
-  /** Damage to one file; false if there is none of that name. */
+  /** Flips a random bit in a file. Returns false if the file is missing or empty. */
   flipBit(name: string): boolean {
     const file = this.#files.get(name);
     if (file === undefined || file.bytes.length === 0) return false;
@@ -139,7 +139,7 @@ export class SimFiles implements SmallFiles {
     return true;
   }
 
-  /** Those of another disk, in place of what is here. */
+  /** Replaces all files with copies of another disk's files. */
   copyOf(other: SimFiles): void {
     this.#files.clear();
     this.#durable.clear();
@@ -169,7 +169,10 @@ export class SimFiles implements SmallFiles {
     this.#durable.clear();
   }
 
-  /** Of what was not synced any part may be there: the file system writes it in any order. */
+  /**
+   * Keeps a random part of the unsynced appends, because the file system may write them in any
+   * order.
+   */
   #tornLog(appended: readonly Buffer[], synced: number): SimFile {
     const kept = synced + this.#random.below(appended.length - synced + 1);
     const parts = appended.slice(0, kept).map((part, index) => {

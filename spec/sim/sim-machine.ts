@@ -1,8 +1,7 @@
 /**
- * A machine of the simulated ring: a disk that survives, clocks that are never quite right, and the
- * processes that run on it one after the other, each the real node (`createNode`). A process can be
- * killed with or without the machine's power, stopped, or paused: then whatever should happen in it
- * waits until it is resumed.
+ * A simulated machine: a persistent disk, clocks with offset and drift, and a series of processes
+ * that each run the real node (`createNode`). A process can be killed, lose power, stop cleanly or
+ * be paused. While it is paused, its events are queued.
  */
 import { own } from '../../lib/base/bytes.ts';
 import { Deferred, isLater } from '../../lib/base/later.ts';
@@ -26,7 +25,7 @@ const { hashes } = realSystem(silentLog);
 
 const idle = { fd: -1, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
 
-/** Another version of the node. */
+/** A different release of the node, for mixed-version tests. */
 export interface Program {
   create(directives: Readonly<Record<string, string>>, ports: ProgramPorts): Promise<Node>;
   session(id: number, host: string, nowMs: number): Session;
@@ -42,17 +41,17 @@ export type MachineState = 'down' | 'starting' | 'up' | 'stopping';
 
 export interface MachineOptions {
   readonly host: string;
-  /** Read at each start. */
+  /** Returns the configuration. Called at every start. */
   directives(): Readonly<Record<string, string>>;
-  /** Of the wall clock at the start. */
+  /** Initial offset of the wall clock. */
   readonly offsetMs: number;
-  /** Of both clocks, up to 1e-4. */
+  /** Drift rate of the wall and monotonic clocks, up to 1e-4. */
   readonly drift: number;
-  /** The peer links of a new process. */
+  /** Creates the peer transport for a new process. */
   transport(system: System, clusterName: string): Transport;
-  /** Those of this machine, for another version of the node. */
+  /** Returns the machine's sockets, on which a different release builds its own transport. */
   sockets(): Sockets;
-  /** What the next process runs; undefined: the node of this build. */
+  /** Returns the release that the next process runs, or undefined for the current build. */
   program(): Program | undefined;
   log(text: string): void;
 }
@@ -62,11 +61,11 @@ export class SimMachine {
   readonly disk: SimStorage;
   state: MachineState = 'down';
   offsetMs: number;
-  /** Why the last process did not come up. */
+  /** The error with which the last start failed. */
   startError: unknown;
-  /** Ended processes so far; what belonged to an earlier one is void. */
+  /** Number of processes that have exited. Callbacks from earlier incarnations are ignored. */
   lives = 0;
-  /** Of the latest process. */
+  /** The pub/sub state of the latest process. */
   pubsub = new PubSub();
   readonly #time: VirtualTime;
   readonly #options: MachineOptions;
@@ -76,7 +75,7 @@ export class SimMachine {
   #paused = false;
   #waiting: (() => void)[] = [];
   #sessions = 0;
-  /** Connections of the process that runs. */
+  /** The client connections of the running process. */
   #clients = new ClientRegistry();
   readonly #messages = new WeakMap<Session, unknown[]>();
 
@@ -98,7 +97,9 @@ export class SimMachine {
     return this.#paused;
   }
 
-  /** Settles when the process serves clients, or has given up; never if it is killed first. */
+  /**
+   * Resolves once the node accepts clients or fails to start. Never resolves if it is killed first.
+   */
   async start(): Promise<void> {
     if (this.state !== 'down') throw new Error(`${this.host} is ${this.state}`);
     this.state = 'starting';
@@ -137,7 +138,7 @@ export class SimMachine {
     });
   }
 
-  /** The process dies, or with `power` the machine: what was not synced may be gone. */
+  /** Kills the process. With `power`, unsynced data may be lost as well. */
   crash(kind: 'process' | 'power'): void {
     if (this.state === 'down') {
       if (kind === 'power') this.disk.crash('power');
@@ -146,7 +147,7 @@ export class SimMachine {
     this.#end(kind);
   }
 
-  /** As SIGTERM. */
+  /** Stops the node cleanly, like SIGTERM. */
   async stop(): Promise<void> {
     const life = this.lives;
     this.state = 'stopping';
@@ -187,16 +188,16 @@ export class SimMachine {
     return session;
   }
 
-  /** What the client was sent without a request for it. */
+  /** Returns the push messages that the session has received. */
   messagesTo(session: Session): readonly unknown[] {
     return this.#messages.get(session) ?? [];
   }
 
-  /** One request as the server hands it over: the bytes are borrowed for the turn. */
+  /** Dispatches a request as the server would. `args` is borrowed for the current tick. */
   begin(session: Session, args: readonly Buffer[]): Deferred<Reply> {
     const answer = new Deferred<Reply>();
     const reply = this.running.dispatch.execute(session, args);
-    // The server writes a reply in the turn in which it comes; its bytes may be borrowed.
+    // Copy the reply, which may be borrowed because the real server writes it in the same tick.
     if (!isLater(reply)) answer.settle(kept(reply));
     else {
       reply.then(
@@ -207,7 +208,7 @@ export class SimMachine {
     return answer;
   }
 
-  /** From the outside: a paused process finds it when it runs again. */
+  /** Delivers an external event to the process, or queues it while the process is paused. */
   deliver(run: () => void): void {
     this.#enter(run);
   }

@@ -4,7 +4,7 @@ import type { Socket, SocketEvents } from '../../lib/cluster/transport/sockets.t
 import { SimNetwork } from './sim-network.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-/** What one side of a connection has heard. */
+/** Records the bytes and events that one end of a connection receives. */
 class Ear implements SocketEvents {
   text = '';
   events: string[] = [];
@@ -31,7 +31,7 @@ interface World {
   connect(port?: number): Ear;
 }
 
-/** `b` listens on port 5; `connect` is from `a`. */
+/** Creates a network in which host `b` listens on port 5 and `connect` dials from host `a`. */
 async function world(seed = 1): Promise<World> {
   const time = new VirtualTime(seed, { shuffled: true });
   const network = new SimNetwork(time.timers(), time.stream('network'));
@@ -51,7 +51,7 @@ async function world(seed = 1): Promise<World> {
 }
 
 describe('the simulated network', () => {
-  it('keeps the order of bytes both ways, until the end', async () => {
+  it('delivers bytes in order in both directions, followed by the close', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(),
@@ -88,7 +88,7 @@ describe('the simulated network', () => {
     expect(near.events).to.deep.equal(['connection refused']);
   });
 
-  it('overwrites a chunk once its turn is long over', async () => {
+  it('overwrites a borrowed chunk when the next one is delivered', async () => {
     const { time, accepted, connect } = await world();
     const near = connect();
     await time.advance(200);
@@ -107,7 +107,7 @@ describe('the simulated network', () => {
     expect(kept.toString()).to.not.equal('a');
   });
 
-  it('drops in silence what is cut, one way, and never delivers what comes behind', async () => {
+  it('silently drops bytes on a one-way cut, and all later bytes on that connection', async () => {
     const { time, network, accepted, connect } = await world();
     const near = connect();
     await time.advance(200);
@@ -127,7 +127,7 @@ describe('the simulated network', () => {
     expect(far?.events).to.deep.equal(['connection reset']);
   });
 
-  it('lets a connect time out where it is cut', async () => {
+  it('times out a connection attempt across a cut link', async () => {
     const { time, network, connect } = await world();
     network.cut('b', 'a');
     const near = connect();
@@ -137,7 +137,7 @@ describe('the simulated network', () => {
     expect(near.events).to.deep.equal(['connect timed out']);
   });
 
-  it('leaves a connection alone that had nothing to lose while it was cut', async () => {
+  it('keeps a connection working if it was idle during a cut', async () => {
     const { time, network, accepted, connect } = await world();
     const near = connect();
     await time.advance(200);
@@ -161,7 +161,7 @@ describe('the simulated network', () => {
     ]);
   });
 
-  it('keeps what comes to a machine that is paused, connects too, and delivers it all', async () => {
+  it('queues connections and bytes for a paused machine and delivers them on resume', async () => {
     const { time, network, accepted, connect } = await world();
     network.pause('b');
     const near = connect();
@@ -175,7 +175,7 @@ describe('the simulated network', () => {
     expect(accepted[0]?.text).to.equal('0123456789');
   });
 
-  it('delivers some of the last bytes of a machine that crashes, from their beginning', async () => {
+  it('delivers a random prefix of the bytes in flight from a crashed machine', async () => {
     const lengths = new Set<number>();
     for (let seed = 1; seed < 60; seed += 1) {
       const { time, network, accepted, connect } = await world(seed);

@@ -1,12 +1,12 @@
 /**
- * A network of machines in one process: byte streams with TCP's promises (in order, once, or not at
- * all) and TCP's failures. Nothing here knows what the bytes mean.
+ * An in-process network of opaque byte streams, with TCP's guarantees (in order, at most once) and
+ * TCP's failure modes.
  *
- * A connection is two pipes. What travels in a pipe is a list, and each item of it has a delay of
- * its own; one that is held up holds up those behind it, which then arrive as one chunk. A pipe that
- * has lost bytes delivers nothing more, for ever: TCP cannot skip them.
+ * A connection consists of two pipes. Each pipe is a queue of items with individual delays. A
+ * delayed item blocks the items behind it, which then arrive as one chunk. A pipe that has lost
+ * bytes never delivers again, because TCP cannot skip them.
  *
- * Chunks are borrowed for the turn: when a machine is given its next one, the last is overwritten.
+ * Chunks are borrowed: a machine's previous chunk is overwritten when it receives the next one.
  */
 import { ListenError } from '../../lib/base/runtime/listening.ts';
 import type { Random, Timer, Timers } from '../../lib/base/runtime/ports.ts';
@@ -19,9 +19,11 @@ import type {
 import type { PeerAddress } from '../../lib/cluster/transport/transport.ts';
 
 export interface SimNetworkOptions {
-  /** Whether all machines pass for one. */
+  /** If true, all connections appear to be loopback connections. */
   readonly loopback?: boolean;
-  /** Of one chunk, in ms; by default some tenths, and 1 % of them 10 to 100 times as long. */
+  /**
+   * Returns a chunk's delay. The default is 0.1 to 0.5 ms, with 1% taking 10 to 100 times as long.
+   */
   readonly delayMs?: (random: Random) => number;
 }
 
@@ -40,11 +42,11 @@ interface Listening {
 }
 
 const chunkBytesMax = 64 * 1024;
-/** One chunk in so many comes in two pieces. */
+/** One chunk in this many is split in two. */
 const splitOneIn = 8;
-/** What the kernels take of bytes that nobody reads. */
+/** Number of unread bytes that the kernel socket buffers can hold. */
 const windowBytes = 4 * 1024 * 1024;
-/** Linux gives up a connect that nobody answers after about two minutes. */
+/** Linux abandons an unanswered connection attempt after about two minutes. */
 const connectTimeoutMs = 127_000;
 const ephemeralPort = 32_768;
 const poison = 0xdd;
@@ -60,9 +62,9 @@ class Machine {
   listeners: readonly Listening[] = [];
   readonly ends = new Set<End>();
   isPaused = false;
-  /** What its link takes more than the others', each way. */
+  /** Additional one-way latency of this machine's links. */
   farMs = 0;
-  /** What reaches the process when it goes on. */
+  /** Events to deliver when the paused process resumes. */
   waiting: (() => void)[] = [];
   lastChunk: Buffer | undefined;
 
@@ -71,13 +73,13 @@ class Machine {
   }
 }
 
-/** What travels from one end of a connection to the other. */
+/** One direction of a connection. */
 class Pipe {
   readonly from: Machine;
   readonly to: Machine;
   readonly items: Item[] = [];
   isBroken = false;
-  /** Handed over and not delivered. */
+  /** Number of bytes written but not yet delivered. */
   bytes = 0;
 
   constructor(from: Machine, to: Machine) {
@@ -93,7 +95,7 @@ class End implements Socket {
   readonly isLoopback: boolean;
   readonly #network: SimNetwork;
   readonly #out: Pipe;
-  /** Undefined: the process does not know of it, or no longer. */
+  /** Undefined before the process accepts the connection and after it is closed. */
   events: SocketEvents | undefined;
   other: End | undefined;
   isGone = false;
@@ -127,7 +129,7 @@ class End implements Socket {
     this.#network.sendItem(this, 'close');
   }
 
-  /** The process hears no more of it. */
+  /** Detaches the socket from its process, which receives no further events. */
   leave(): void {
     this.isGone = true;
     this.events = undefined;
@@ -145,13 +147,13 @@ export class SimNetwork {
   readonly #loopback: boolean;
   readonly #delayMs: (random: Random) => number;
   readonly #machines = new Map<string, Machine>();
-  /** `from>to`, by name. */
+  /** Links that are cut, as `from>to` host names. */
   readonly #cuts = new Set<string>();
-  /** The same, where nothing arrives for a while. */
+  /** Links on which delivery is suspended, as `from>to` host names. */
   readonly #holds = new Set<string>();
   #lastPort = ephemeralPort;
 
-  /** `timers` are the world's; `random` is a stream of the network's own. */
+  /** `timers` must not belong to any process, and `random` should be a dedicated stream. */
   constructor(timers: Timers, random: Random, options: SimNetworkOptions = {}) {
     this.#timers = timers;
     this.#random = random;
@@ -159,7 +161,7 @@ export class SimNetwork {
     this.#delayMs = options.delayMs ?? longTailed;
   }
 
-  /** The door of the processes that run on this machine. */
+  /** Returns the socket interface for processes on the given host. */
   sockets(host: string): Sockets {
     const machine = this.#machine(host);
     const resolve = (name: string) => this.dns.get(name)?.(host) ?? [name];
@@ -171,17 +173,17 @@ export class SimNetwork {
     };
   }
 
-  /** One more name of a machine. */
+  /** Registers an additional name for a host. */
   alias(name: string, host: string): void {
     this.#machines.set(name, this.#machine(host));
   }
 
-  /** Sockets that are open there, or being opened. */
+  /** Returns the number of open or connecting sockets on a host. */
   socketsCount(host: string): number {
     return this.#machine(host).ends.size;
   }
 
-  /** From now on nothing gets from one to the other, in silence, nor does what is under way. */
+  /** Silently drops all traffic in one direction, including data already in flight. */
   cut(from: string, to: string): void {
     this.#cuts.add(`${from}>${to}`);
     for (const end of this.#machine(from).ends) {
@@ -193,14 +195,14 @@ export class SimNetwork {
     this.#cuts.delete(`${from}>${to}`);
   }
 
-  /** What one sends to the other arrives after `release`, as where packets are lost for a while. */
+  /** Delays traffic in one direction until `release`, like temporary packet loss. */
   hold(from: string, to: string): void {
     this.#holds.add(`${from}>${to}`);
   }
 
   release(from: string, to: string): void {
     this.#holds.delete(`${from}>${to}`);
-    // The process that has sent it may have ended since.
+    // Iterate over the receiver's sockets, because the sending process may have exited.
     for (const { other } of this.#machine(to).ends) {
       if (other?.machine === this.#machine(from)) this.#deliver(other);
     }
@@ -210,7 +212,7 @@ export class SimNetwork {
     this.#cuts.clear();
   }
 
-  /** All connections between the two break, and both sides hear of it. */
+  /** Resets all connections between two hosts and notifies both ends. */
   reset(a: string, b: string): void {
     for (const [near, far] of [
       [a, b],
@@ -222,8 +224,7 @@ export class SimNetwork {
     }
   }
 
-  /** Its kernel lives, its process stands still (SIGSTOP). */
-  /** From now on everything takes so much longer from this machine to others, and back. */
+  /** Sets the additional one-way latency between this host and all others. */
   move(host: string, farMs: number): void {
     this.#machine(host).farMs = farMs;
   }
@@ -240,7 +241,7 @@ export class SimNetwork {
     for (const run of waiting) this.#timers.soon(() => this.#enter(machine, run));
   }
 
-  /** The process ends without a word; its kernel resets what it had open. */
+  /** Simulates a process crash: the kernel resets all its connections. */
   crash(host: string): void {
     const machine = this.#machine(host);
     machine.listeners = [];
@@ -282,7 +283,7 @@ export class SimNetwork {
     });
   }
 
-  /** Bytes that were lost stay unsent: the sender's kernel keeps them for ever. */
+  /** Stops all delivery on a pipe. Lost bytes still count as unsent, as in the sender's kernel. */
   #break(pipe: Pipe): void {
     pipe.isBroken = true;
     pipe.items.length = 0;
@@ -293,7 +294,7 @@ export class SimNetwork {
     else run();
   }
 
-  /** The first that is due, and with it the bytes right behind it that are due too. */
+  /** Delivers the first item if it is due, coalesced with any due data directly behind it. */
   #deliver(from: End): void {
     const { items } = from.out;
     const to = from.other;
@@ -344,14 +345,14 @@ export class SimNetwork {
     events?.onClose(reason);
   }
 
-  /** What a kernel says to bytes of a connection that it does not know. */
+  /** Sends a reset, as a kernel does when it receives data for an unknown connection. */
   #answerReset(end: End): void {
     const { from, to } = end.out;
     if (this.#cuts.has(`${to.name}>${from.name}`)) return;
     this.#timers.after(this.#delayMs(this.#random), () => this.#breakOff(end));
   }
 
-  /** The process hears of it in a turn of its own. */
+  /** Resets one end of a connection and notifies its process in a later tick. */
   #breakOff(end: End): void {
     this.#break(end.out);
     this.#timers.soon(() =>
@@ -394,7 +395,7 @@ export class SimNetwork {
     return near;
   }
 
-  /** The kernel takes the connection, whatever its process does. */
+  /** Completes the handshake, which the kernel does even while the process is paused. */
   #admit(near: End, far: End, port: number): void {
     if (near.isGone || far.isGone || this.#isCut(near.out)) {
       far.leave();

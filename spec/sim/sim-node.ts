@@ -1,6 +1,6 @@
 /**
- * The real node (`createNode`) over a simulated disk and virtual time: started, crashed and started
- * again on the same disk, spoken to as a client would.
+ * A single real node (`createNode`) on a simulated disk and virtual time. Tests can send it
+ * commands, crash it and restart it on the same disk.
  */
 import { Deferred, isLater, type Later } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
@@ -27,7 +27,7 @@ export class SimNode {
   readonly config = new Config();
   readonly #network: SimNetwork;
   #node: Node | undefined;
-  /** Raised by a crash: timers of an earlier life stay silent. */
+  /** Incremented when the process exits, so that its timers no longer fire. */
   #life = 0;
   #sessions = 0;
 
@@ -53,7 +53,7 @@ export class SimNode {
     return this;
   }
 
-  /** The process dies, or with `power` the machine; `start` goes on with what the disk kept. */
+  /** Kills the process. With `power`, unsynced data may be lost. `start` recovers from the disk. */
   crash(kind: 'process' | 'power'): void {
     this.#life += 1;
     this.disk.crash(kind);
@@ -78,7 +78,7 @@ export class SimNode {
     return session;
   }
 
-  /** Starts a command; its answer comes with time. */
+  /** Starts a command without advancing virtual time. */
   begin(session: Session, ...words: readonly Word[]): Deferred<unknown> {
     const args = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
     const answer = new Deferred<unknown>();
@@ -88,17 +88,17 @@ export class SimNode {
     return answer;
   }
 
-  /** One request as the server hands it over: the bytes are borrowed. */
+  /** Dispatches a request as the server would. `args` is borrowed. */
   execute(session: Session, args: readonly Buffer[]): Later<Reply> {
     return this.#running.dispatch.execute(session, args);
   }
 
-  /** One command on a connection of its own, answered as plain data. */
+  /** Runs a command on a new session and returns the reply as plain data. */
   run(...words: readonly Word[]): Promise<unknown> {
     return this.time.run(this.begin(this.session(), ...words));
   }
 
-  /** There is nobody to talk to. */
+  /** Creates a transport on a network that has no other nodes. */
   #transport(system: System): PeerTransport {
     return new PeerTransport(this.#network.sockets(host), system, {
       clusterName: 'sim',

@@ -1,6 +1,6 @@
 /**
- * A whole ring in one process, from one seed: machines with the real node on each, the simulated
- * network between them. It knows of replication only what any client sees.
+ * A deterministic ring in one process: real nodes on simulated machines, connected by a simulated
+ * network. It observes replication only through commands that any client could send.
  */
 import type { Deferred } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
@@ -16,31 +16,33 @@ import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 export interface RingOptions {
-  /** They found the ring; one that is alone has no seeds. */
+  /** Number of initial members. A single node is started without seeds. */
   readonly nodes: number;
-  /** Machines, these included; the others come by `join`. */
+  /** Total number of machines. Those beyond `nodes` can be added with `join`. */
   readonly machines?: number;
   readonly quorum?: readonly [n: number, r: number, w: number];
   readonly directives?: Readonly<Record<string, string>>;
   readonly offsetsMs?: readonly number[];
   readonly drifts?: readonly number[];
   readonly network?: SimNetworkOptions;
-  /** What the next process of a machine runs; undefined: the node of this build. */
+  /**
+   * Returns the release that a machine runs at its next start, or undefined for the current build.
+   */
   program?(index: number): Program | undefined;
 }
 
 const peerPort = 17_000;
 const frameBytesMax = 64 * 1024 * 1024;
 const foundingMsMax = 60_000;
-/** What takes longer than this is slow work in the background, for which a rare look will do. */
+/** `until` polls less often after this long, since it must be waiting for slow background work. */
 const shortWaitMs = 10_000;
-/** Of a clock that is a ten-thousandth too fast or too slow, in the longest run. */
+/** Maximum error that a clock drift of 1e-4 accumulates in the longest run. */
 const driftMsMax = 50;
-/** What a node logs when it has been in a rare state. */
+/** Maps fragments of log messages to the coverage marks that they indicate. */
 const marks: readonly (readonly [text: string, mark: string])[] = [
   ['the storage has been opened again', 'fence entered and left'],
   ['the disk is still full', 'full disk noticed'],
-  ['this node fills itself anew', 'a disk that went back noticed'],
+  ['this node fills itself anew', 'disk rollback detected'],
   ['of the batches', 'lost batch found'],
   ['the last batch is', 'torn tail found'],
 ];
@@ -50,21 +52,21 @@ export class SimRing {
   readonly network: SimNetwork;
   readonly machines: readonly SimMachine[];
   readonly trace: Trace;
-  /** Of calls between nodes, from now on. */
+  /** The current fault rates for peer requests. */
   chaos: Chaos = noChaos;
-  /** Kinds of calls between nodes that are lost, so that work in the background takes its time. */
+  /** Peer message kinds to drop, for example to hold back background work. */
   readonly withheld = new Set<number>();
-  /** A rare state was reached. */
+  /** Called when the run reaches a rare state. */
   onMark: (name: string) => void = () => {};
-  /** Copies of machines, and nodes of other rings. */
+  /** Clones and foreign nodes. */
   readonly outsiders = new Set<SimMachine>();
   /** Additional directives by host. They apply from the next start of that machine. */
   readonly reconfigured = new Map<string, Readonly<Record<string, string>>>();
   readonly #options: RingOptions;
-  /** Those that belong to the ring, or want to. */
+  /** Indexes of the machines that are members or are joining. */
   readonly #present: Set<number>;
   readonly #seeds = new Map<string, readonly string[]>();
-  /** By host: whose place it is to take. */
+  /** Maps each replacement host to the member that it replaces. */
   readonly #replaced = new Map<string, string>();
   /** Directed links that are cut. */
   readonly #cuts = new Set<string>();
@@ -85,12 +87,12 @@ export class SimRing {
     });
   }
 
-  /** Machines of the ring: those that have started, and are neither removed nor gone. */
+  /** Indexes of the machines that are members or are joining, including any that are down. */
   get present(): number[] {
     return [...this.#present].sort((a, b) => a - b);
   }
 
-  /** All are up, but for those that start for the first time. */
+  /** True if all members are up, ignoring any that are starting for the first time. */
   get isWhole(): boolean {
     return this.present.every((index) => {
       const { isUp, lives } = this.at(index);
@@ -98,7 +100,7 @@ export class SimRing {
     });
   }
 
-  /** Any two clocks differ by less; what is exact by one of them may be off by so much. */
+  /** An upper bound on the difference between any two clocks. */
   get clockErrorMs(): number {
     return 2 * Math.max(...this.machines.map(({ offsetMs }) => Math.abs(offsetMs))) + driftMsMax;
   }
@@ -107,12 +109,12 @@ export class SimRing {
     return this.#present.has(index);
   }
 
-  /** It is no machine of the ring any more. */
+  /** Stops counting a machine as a member. Does not notify the nodes. */
   leave(index: number): void {
     this.#present.delete(index);
   }
 
-  /** Starts all machines and waits for the ring to be founded. */
+  /** Starts the initial members and waits until they have formed a ring. */
   async found(): Promise<this> {
     await this.startAll();
     return this;
@@ -138,10 +140,7 @@ export class SimRing {
     return machine;
   }
 
-  /**
-   * A machine with an empty disk starts, and is to find the ring through these, or to take the place
-   * of a dead member of it.
-   */
+  /** Starts an empty machine that joins through `seeds`, optionally replacing a dead member. */
   join(index: number, seeds: readonly number[], replaced?: string): Promise<void> {
     const { host } = this.at(index);
     this.#present.add(index);
@@ -153,10 +152,10 @@ export class SimRing {
     return this.start(index);
   }
 
-  /** Another machine with a copy of what is on the disk of this one now. */
+  /** Creates a new machine with a copy of this machine's current disk. */
   clone(index: number): SimMachine {
     const { host, disk } = this.at(index);
-    // Its number is the original's: what is known of `n3` is known of `c3`.
+    // The clone keeps the original's number, so `c3` can be traced back to `n3`.
     const name = host.replace('n', 'c');
     const copy = this.#machine(name, index, () => this.#directives(name, host));
     copy.disk.copyOf(disk);
@@ -165,7 +164,7 @@ export class SimRing {
     return copy;
   }
 
-  /** A machine that is none of this ring's. */
+  /** Creates a machine that does not belong to this ring. */
   stranger(directives: () => Readonly<Record<string, string>>): SimMachine {
     const host = 'x1';
     const machine = this.#machine(host, 0, () => ({
@@ -176,7 +175,7 @@ export class SimRing {
     return machine;
   }
 
-  /** An outsider is taken away for good. */
+  /** Kills and removes a clone or foreign node. */
   discard(machine: SimMachine): void {
     this.#kill(machine, 'process');
     this.outsiders.delete(machine);
@@ -192,7 +191,7 @@ export class SimRing {
     this.network.crash(machine.host);
   }
 
-  /** Settles when the process has ended. */
+  /** Stops a node cleanly and resolves once its process has exited. */
   async stop(index: number): Promise<void> {
     const machine = this.at(index);
     this.trace.add(machine.host, 'stop');
@@ -210,7 +209,7 @@ export class SimRing {
   async #run(machine: SimMachine): Promise<void> {
     const { lives } = machine;
     await machine.start();
-    // A process that gives up leaves nothing open.
+    // Close the sockets of a process that failed to start.
     if (machine.lives === lives + 1 && machine.state === 'down') this.network.crash(machine.host);
   }
 
@@ -228,7 +227,7 @@ export class SimRing {
     this.network.resume(machine.host);
   }
 
-  /** Nothing goes from `from` to `to` any more. */
+  /** Drops all traffic from `from` to `to`. */
   cut(from: number, to: number): void {
     this.#cuts.add(`${from} ${to}`);
     this.network.cut(this.at(from).host, this.at(to).host);
@@ -239,7 +238,10 @@ export class SimRing {
     this.network.mend(this.at(from).host, this.at(to).host);
   }
 
-  /** Cuts the first of three nodes off from the others; returns what mends it. */
+  /**
+   * Partitions the first of three nodes from the others. Returns a function that heals the
+   * partition.
+   */
   split(): () => void {
     const links = [1, 2].flatMap((other) => [[0, other] as const, [other, 0] as const]);
     for (const [from, to] of links) this.cut(from, to);
@@ -252,7 +254,7 @@ export class SimRing {
     this.network.reset(this.at(a).host, this.at(b).host);
   }
 
-  /** Nodes that this one can reach, whatever way, itself included. */
+  /** Returns the nodes that are reachable from a node, directly or indirectly, including itself. */
   reach(from: number): Set<number> {
     const reached = new Set([from]);
     for (const a of reached) {
@@ -282,12 +284,12 @@ export class SimRing {
       .then((reply: Reply) => plain(reply));
   }
 
-  /** One command on a connection of its own, answered as plain data. */
+  /** Runs a command on a new session and returns the reply as plain data. */
   run(index: number, ...words: readonly Word[]): Promise<unknown> {
     return this.time.run(this.begin(index, this.session(index), ...words));
   }
 
-  /** A section of INFO; empty if the node is not up. */
+  /** Returns the fields of an INFO section, or an empty map if the node is not up. */
   async info(index: number, section = 'dynamo'): Promise<Map<string, string>> {
     if (!this.at(index).isUp) return new Map();
     const text = String(await this.run(index, 'INFO', section));
@@ -297,7 +299,7 @@ export class SimRing {
     );
   }
 
-  /** Lets time pass until `holds`; fails after `withinMs`. It looks less often as the wait grows. */
+  /** Advances time until `condition` is true, and throws after `withinMs`. */
   async until(
     holds: () => boolean | Promise<boolean>,
     withinMs: number,
@@ -306,7 +308,8 @@ export class SimRing {
     const startMs = this.time.nowMs;
     while (!(await holds())) {
       const waitedMs = this.time.nowMs - startMs;
-      if (waitedMs >= withinMs) throw new Error(`${withinMs} ms passed, and not: ${what}`);
+      if (waitedMs >= withinMs)
+        throw new Error(`timed out after ${withinMs} ms waiting until ${what}`);
       await this.time.advance(waitedMs < shortWaitMs ? 20 : 500);
     }
   }
@@ -340,7 +343,7 @@ export class SimRing {
     });
   }
 
-  /** Of the machine `host`, with the seeds of another, or its own. */
+  /** Returns the configuration for `host`, using the seeds of host `seedsOf`. */
   #directives(host: string, seedsOf: string): Record<string, string> {
     const { quorum = [3, 2, 2], directives, nodes } = this.#options;
     const seeds = (this.#seeds.get(seedsOf) ?? []).map((name) => `${name}:${peerPort}`);

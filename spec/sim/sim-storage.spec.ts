@@ -20,10 +20,10 @@ storageContract('SimStorage', simRig);
 storeContract('SimStorage', simRig);
 
 describe('a simulated disk', () => {
-  it('is copied as it lies there, and its copy goes its own way', async () => {
+  it('copies its current rows and files to a disk that later writes do not affect', async () => {
     const time = new VirtualTime(2);
     const [disk, copy] = [1, 2].map(() => new SimStorage(time.timers(), time.random));
-    if (disk === undefined || copy === undefined) throw new Error('there are two');
+    if (disk === undefined || copy === undefined) throw new Error('expected two disks');
     const [key, later] = [Buffer.from('dkey'), Buffer.from('dlater')];
     await time.run(disk.open());
     await time.run(disk.batch([{ key, row: Buffer.from('row') }], false));

@@ -1,12 +1,12 @@
 /**
- * A disk that can be crashed, filled and damaged, in memory and repeatable from a seed. The object
- * is the disk: it outlives the process that uses it. `crash` ends that process's use of it (nothing
- * of what it had under way is ever answered), after which it can be opened again.
+ * A deterministic in-memory storage engine that can be crashed, filled and corrupted. The object
+ * represents the disk, so it outlives the process. After `crash`, calls in flight never complete
+ * and the storage can be opened again.
  *
- * The map is a base plus a log of batches, as in LevelDB. A process crash keeps the whole log; a
- * power cut keeps a random prefix of what was not synced, never a subset. The latest batches stay
- * in the log even when synced, so that damage can hit them. What the running process sees (`#view`)
- * is not what recovery will find: that is how LevelDB loses data in silence.
+ * As in LevelDB, the data is a base map plus a log of batches. A process crash keeps the whole log;
+ * a power failure keeps a random prefix of the unsynced batches, never an arbitrary subset. Recent
+ * batches stay in the log even when synced, so that they can be damaged. The running process's view
+ * (`#view`) can differ from the result of recovery, which is how LevelDB silently loses data.
  */
 import { emptyBytes, fromMapKey, mapKey, own } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
@@ -28,16 +28,16 @@ interface LoggedBatch {
   readonly changes: readonly (readonly [key: string, row: Buffer | undefined])[];
   readonly bytes: number;
   synced: boolean;
-  /** Recovery will not find it. */
+  /** True if recovery will drop this batch. */
   doomed: boolean;
 }
 
-/** Batches kept in the log behind the last synced one, for damage to hit. */
+/** Number of recent batches that stay in the log, where they can be damaged. */
 const logBatches = 32;
 const openRoomBytes = 4096;
 
 export interface SimStorageOptions {
-  /** Longest time that one call takes. */
+  /** Maximum latency of one call. */
   readonly delayMaxMs?: number;
 }
 
@@ -49,11 +49,11 @@ export class SimStorage implements Engine {
   #base = new SortedMap();
   #log: LoggedBatch[] = [];
   #view = new SortedMap();
-  /** Damaged rows. */
+  /** Rows corrupted by `flipBit`. */
   readonly #flipped = new WeakSet<Buffer>();
   #created = false;
   #slowCalls = 0;
-  /** Raised by a crash: whatever began before is never answered. */
+  /** Incremented by a crash, so that calls started before it never complete. */
   #life = 0;
   #isOpen = false;
   #inFlight: { readonly batch: LoggedBatch } | undefined;
@@ -63,21 +63,21 @@ export class SimStorage implements Engine {
   #baseBytes = 0;
   #historyBytes = 0;
 
-  /** Faults; each counts down as it strikes. */
+  /** Number of upcoming batches that will fail. The other fault counters count down likewise. */
   failBatches = 0;
-  /** Whether a failing batch is there after all; 'random' decides each time. */
+  /** Whether a failed batch is persisted anyway. 'random' chooses for each batch. */
   failedBatches: 'keep' | 'lose' | 'random' = 'random';
   failReads = 0;
   failOpens = 0;
-  /** Batches that succeed, and will be gone when the map is opened again. */
+  /** Number of upcoming batches that will succeed but be missing after a reopen. */
   loseBatches = 0;
-  /** Keys whose block cannot be read by a cursor (`corrupt`). */
+  /** Selects the keys at which a cursor fails with `corrupt`, as on an unreadable block. */
   unreadable: ((key: Buffer) => boolean) | undefined;
-  /** All calls take so many times longer. */
+  /** Latency multiplier for all calls. */
   slowness = 1;
-  /** How often it was opened: by each process, and again after a batch that failed. */
+  /** Number of successful opens, including reopens after a failed batch. */
   openings = 0;
-  /** Hears of every batch before it is written, whatever becomes of it. */
+  /** Called before every batch is written, whether or not the write succeeds. */
   onBatch: ((changes: readonly RowChange[]) => void) | undefined;
 
   constructor(timers: Timers, random: Random, options: SimStorageOptions = {}) {
@@ -106,7 +106,7 @@ export class SimStorage implements Engine {
       throw error;
     }
     this.#recover();
-    // As an engine does that moves what it finds in its log to its tables.
+    // A real engine moves the recovered log into its tables, which makes it durable.
     for (const batch of this.#log) batch.synced = true;
     this.openings += 1;
     this.#historyBytes = 0;
@@ -122,7 +122,10 @@ export class SimStorage implements Engine {
     this.#isOpen = false;
   }
 
-  /** As if every other row had been written lately. Damage is on the disk, not in the memory. */
+  /**
+   * Simulates a write buffer that hits half the time. Corrupt rows exist only on disk, so they
+   * miss.
+   */
   recent(key: Buffer): Buffer | 'deleted' | undefined {
     if (!this.#isOpen || this.#random.below(2) === 0) return undefined;
     const row = this.#view.get(mapKey(key));
@@ -213,7 +216,7 @@ export class SimStorage implements Engine {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Every batch makes it longer by its bytes. */
+  /** Returns the total size of the batches written since the last open. */
   async historyBytes(): Promise<number> {
     return this.#historyBytes;
   }
@@ -232,7 +235,7 @@ export class SimStorage implements Engine {
     return 0;
   }
 
-  /** The process or the machine goes down. */
+  /** Simulates a process crash or a power failure. */
   crash(kind: 'process' | 'power'): void {
     this.#life += 1;
     this.#isOpen = false;
@@ -253,9 +256,9 @@ export class SimStorage implements Engine {
   }
 
   /**
-   * Damage to the log of a stopped process, synced or not: one batch in the middle is lost, or the
-   * last ones are. `noticed`: the engine says so when it opens. Nothing happens if `mayBecome`
-   * refuses what a row would be then.
+   * Damages the log of a stopped process by dropping one batch in the middle or the last few, even
+   * if they were synced. If `noticed` is true, the next open reports the damage. Returns false and
+   * changes nothing if `canRevertTo` rejects the resulting state of any row.
    */
   damageLog(
     where: 'middle' | 'tail',
@@ -278,7 +281,7 @@ export class SimStorage implements Engine {
     return true;
   }
 
-  /** What lies on another disk now, as `cp -r` finds it; this one is empty and not open. */
+  /** Copies another disk's current contents, like `cp -r`. This storage must not be open. */
   copyOf(other: SimStorage): void {
     this.#base = other.#base.copy();
     this.#log = other.#log.map((batch) => ({ ...batch }));
@@ -288,7 +291,7 @@ export class SimStorage implements Engine {
     this.#recover();
   }
 
-  /** Flips one bit of the value of a stored row that `matches`; answers its key. */
+  /** Flips one bit in the value of a random matching row, and returns its key. */
   flipBit(matches: (key: Buffer) => boolean): Buffer | undefined {
     const names = this.#view.names.filter((name) => matches(fromMapKey(name)));
     const name = names[this.#random.below(Math.max(1, names.length))];
@@ -302,27 +305,27 @@ export class SimStorage implements Engine {
     return fromMapKey(name);
   }
 
-  /** A row that goes, or turns into an older one, as if it had never been written. */
+  /** Silently replaces or removes a row, as if later writes to it had never happened. */
   revert(key: Buffer, row: Buffer | undefined): void {
     this.#rewrite(mapKey(key), row);
   }
 
-  /** A batch has failed since the map was opened: what comes now may vanish. */
+  /** True if a batch has failed since the last open, in which case later batches may be lost. */
   get isMisframed(): boolean {
     return this.#misframed;
   }
 
-  /** Room on the disk from now on, beyond what is used. */
+  /** Sets the amount of free disk space. */
   setRoom(bytes: number): void {
     this.#budgetBytes = this.#usedBytes() + bytes;
   }
 
-  /** The rows as the process sees them, by `mapKey`; of a stopped one: what it will find. */
+  /** The rows visible to the process, or to the next process if it is down, keyed by `mapKey`. */
   get rows(): ReadonlyMap<string, Buffer> {
     return this.#view.rows;
   }
 
-  /** The row that is there after a power cut, whatever else that loses. */
+  /** Returns the version of a row that is guaranteed to survive a power failure. */
   syncedRow(name: string): Buffer | undefined {
     for (let at = this.#log.length - 1; at >= 0; at -= 1) {
       const batch = this.#log[at];
@@ -333,14 +336,14 @@ export class SimStorage implements Engine {
     return this.#base.get(name);
   }
 
-  /** Takes rows away from a stopped process, without a trace. */
+  /** Silently removes the matching rows while the process is down, and returns their number. */
   drop(matches: (key: Buffer) => boolean): number {
     const names = this.#view.names.filter((name) => matches(fromMapKey(name)));
     for (const name of names) this.#rewrite(name, undefined);
     return names.length;
   }
 
-  /** What recovery would find now. */
+  /** Returns the rows that recovery would find now. */
   recovered(): ReadonlyMap<string, Buffer> {
     return this.#recovered().rows;
   }
@@ -351,7 +354,7 @@ export class SimStorage implements Engine {
     return found;
   }
 
-  /** Doomed batches are gone now. */
+  /** Drops the unrecoverable batches and rebuilds the view. */
   #recover(): void {
     this.#log = this.#log.filter((batch) => !batch.doomed);
     this.#view = this.#recovered();
@@ -365,7 +368,7 @@ export class SimStorage implements Engine {
     apply(this.#view, batch);
   }
 
-  /** Synced batches beyond the window move to the base; doomed ones stay where they are. */
+  /** Merges old synced batches into the base. Unrecoverable batches stay in the log. */
   #mergeOldest(): void {
     while (this.#log.length > logBatches) {
       const index = this.#log.findIndex((batch) => !batch.doomed);
@@ -382,7 +385,7 @@ export class SimStorage implements Engine {
     const kept =
       this.failedBatches === 'keep' ||
       (this.failedBatches === 'random' && this.#random.below(2) === 0);
-    // Not seen before the map is opened again: LevelDB adds to its table what its log has taken.
+    // The batch is invisible until a reopen, when LevelDB replays its log.
     if (kept) this.#log.push({ ...batch, doomed: this.#misframed });
     this.#misframed = true;
     throw new StoreError('io', 'simulated write error');
@@ -439,12 +442,12 @@ export class SimStorage implements Engine {
     if (life !== this.#life || !this.#isOpen) throw new StoreError('closed');
   }
 
-  /** It is slow, or still busy with a call from when it was. */
+  /** True if the disk is slowed down or a slowed call is still in flight. */
   get isSlow(): boolean {
     return this.slowness > 1 || this.#slowCalls > 0;
   }
 
-  /** Settles after a random while, or never if the process dies meanwhile. */
+  /** Resolves after a random delay, or never if the process crashes first. */
   #wait(): Promise<void> {
     const life = this.#life;
     const delayMs = this.#random.below(this.#delayMaxMs * 1000 + 1) / 1000;

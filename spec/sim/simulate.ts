@@ -1,6 +1,7 @@
 /**
- * One run of a plan, in two phases. Safety: clients and faults together, while the checkers watch.
- * Liveness: everything healed, nobody writes; hints must drain, owners must agree.
+ * Runs one plan in two phases. In the safety phase, clients and faults run concurrently under the
+ * checkers. In the liveness phase, all faults are healed and writes stop; hints must then drain and
+ * the owners must converge.
  */
 
 import { realSystem } from '../../lib/base/runtime/system.ts';
@@ -25,12 +26,12 @@ import { checkTrees } from './tree-check.ts';
 
 const { hashes } = realSystem(silentLog);
 const livenessMsMax = 120_000;
-/** From the word of all owners that they hold a record until an old owner drops its own. */
+/** Maximum time between all owners confirming a record and a former owner deleting its copy. */
 const saidMs = 500;
 
 export interface Outcome {
   readonly seed: number;
-  /** `I2: text`, the first one is what went wrong. */
+  /** Violations in the form `I2: text`. The first is usually the root cause. */
   readonly failures: readonly string[];
   readonly trace: readonly string[];
   readonly hash: string;
@@ -61,9 +62,9 @@ export async function simulate(plan: Plan): Promise<Outcome> {
     nowMs: () => ring.time.nowMs,
     mayDrop: (host, key, record) => {
       const node = ring.machines.findIndex((machine) => machine.host === host);
-      // What a copy of a machine drops is only its own.
+      // A clone's data does not count as a replica.
       if (node < 0) return true;
-      // A disk that went back is emptied and filled anew, if there are others to fill it.
+      // A node restored from a backup discards its data and rebuilds, if it has peers.
       if (ledger.restored.has(host) && layouts.leastN > 1) return true;
       const isSpare = (owners: readonly number[]): boolean =>
         !owners.includes(node) && (clients.anyRobbed || copies.areOn(owners, key, record));
@@ -72,7 +73,7 @@ export async function simulate(plan: Plan): Promise<Outcome> {
       const isOwner = newest ? owners.includes(node) : layouts.isOwner(node, key);
       if (isOwner) return forgetting.reap(host, key, record) || ledger.copied.has(host);
       mark('dropped by an old owner');
-      // Else the owners have said so when the next layout had not been decided yet.
+      // The owners may instead have confirmed the record just before the latest layout was chosen.
       return (
         isSpare(owners) ||
         layouts.newestWithin(saidMs).some((one) => isSpare(layouts.ownersIn(one, key)))
@@ -134,7 +135,7 @@ export async function simulate(plan: Plan): Promise<Outcome> {
     await checkConverged(referee, clients, plan);
     check();
     await checkUsable(referee, clients, plan);
-    // Where a record was damaged a leaf is put right only when somebody reads it.
+    // Skip this after data loss: a damaged record's Merkle leaf is corrected only when it is read.
     const node = ring.present[plan.seed % ring.present.length];
     if (node !== undefined && !clients.anyRobbed) await checkTrees(referee, node);
   } catch (error) {
@@ -174,7 +175,7 @@ function ringOf(plan: Plan): SimRing {
   });
 }
 
-/** It was given up, or has left. */
+/** True if the node has left the ring or was removed. */
 function isOut(ring: SimRing, node: number): boolean {
   return !ring.isPresent(node) && ring.at(node).lives > 0;
 }
@@ -183,7 +184,7 @@ function describe(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
-/** Lets time pass, and looks after every 50 ms of it whether anything is wrong. */
+/** Advances time by `durationMs`, calling `check` every 50 ms. */
 async function passing(ring: SimRing, durationMs: number, check: () => void): Promise<void> {
   const endMs = ring.time.nowMs + durationMs;
   while (ring.time.nowMs < endMs) {
@@ -192,19 +193,20 @@ async function passing(ring: SimRing, durationMs: number, check: () => void): Pr
   }
 }
 
-/** I4, I6, I14: all are up, every request is answered, no hint is left. */
+/** Waits until all nodes are up, all requests are done and no hints remain (I4, I6, I14). */
 async function converge(
   { ring, copies, layouts, ledger, complain }: Referee,
   clients: Clients,
   goesOn: () => boolean,
 ): Promise<void> {
   const lacks = async (): Promise<string | undefined> => {
-    if (clients.open > 0) return `${clients.open} operations are not over`;
+    if (clients.open > 0) return `${clients.open} operations are still in flight`;
     for (const node of ring.present) {
       const { isUp, host, startError } = ring.at(node);
       if (!isUp) return `${host} is not up: ${startError ?? 'no error'}`;
       const info = await ring.info(node);
-      if (Number(info.get('members_up')) !== ring.present.length) return `${host} sees not all`;
+      if (Number(info.get('members_up')) !== ring.present.length)
+        return `${host} does not see all members as up`;
       if (info.get('storage_state') === 'fenced') return `${host} is fenced`;
       if (Number(info.get('hints_pending')) > 0) return `${host} holds hints`;
       const alien = [...ledger.keys.keys()].find((key) => {

@@ -1,7 +1,7 @@
 /**
- * How much a seed stands for. Nine of ten are small: a ring of three, a key or two, a second of
- * load. They show more in a given time than long runs do, which are there for what needs time,
- * members or changes of the ring.
+ * The size classes of simulation plans. Nine in ten seeds are small: three nodes, one or two keys
+ * and about a second of load. Small runs find more bugs per CPU second. The larger ones cover
+ * behaviour that needs more time, more members or ring changes.
  */
 import { drawShape, type Shape, steadyShape, swingingShape } from './ring-changes.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
@@ -9,7 +9,7 @@ import { type SeededRandom, stream } from './seeded-random.ts';
 type Range = readonly [from: number, to: number];
 
 export interface Size {
-  /** Of all seeds. */
+  /** Fraction of all seeds that have this size. */
   readonly share: number;
   readonly founders: Range;
   readonly durationMs: Range;
@@ -17,9 +17,9 @@ export interface Size {
   readonly operations: Range;
   readonly keys: Range;
   readonly partitions: number;
-  /** How long faults may last. */
+  /** The possible fault durations. */
   readonly faultsMs: readonly number[];
-  /** What becomes of the ring. */
+  /** Chooses the ring changes for a run. */
   shape(random: SeededRandom, steady: Pick<Shape, 'nodes' | 'durationMs'>): Shape;
 }
 
@@ -66,7 +66,7 @@ export const sizes = {
     keys: [30, 40],
     shape: swingingShape,
   },
-  /** They have plans of their own: patience.ts. */
+  /** Long-running plans, which are generated separately in patience.ts. */
   patient: { ...usual, share: 0.003 },
 } as const satisfies { readonly [name: string]: Size };
 

@@ -1,9 +1,9 @@
 /**
- * Rare states that a long campaign must have reached, or it has shown less than it seems to: by the
- * names of the counts that runs gather.
+ * Rare states that a long campaign must reach at least once, to show that it exercised the code for
+ * them. Each entry names a counter that the runs collect.
  */
 export const sometimes: readonly string[] = [
-  'acknowledged with a dot of a fallback',
+  'write coordinated by a fallback',
   'writes_sloppy',
   'hints_delivered',
   'uncertain write that survived',
@@ -12,18 +12,18 @@ export const sometimes: readonly string[] = [
   'second_rounds',
   'read_repairs',
   'corrupt record repaired',
-  'forward repeated',
-  'batch delegated',
-  'batch run',
-  'exchange refused',
+  'forwarded write retried',
+  'transaction forwarded',
+  'transaction executed',
+  'compare-and-set aborted',
   'complete scan',
   'own writes read',
   'join under load',
   'two joins in one version',
   'a ring of one grew',
   'acknowledged under two layouts',
-  'request by an old layout refused',
-  'split during a change',
+  'request with a stale layout refused',
+  'network partition during a layout change',
   'change refused',
   'a ballot in several rounds',
   'clone refused writes',
@@ -31,8 +31,8 @@ export const sometimes: readonly string[] = [
   'a member was removed',
   'a joiner was removed',
   'a member was replaced',
-  'a change was given up',
-  'another layout is read from',
+  'layout change superseded',
+  'reads switched to a new layout',
   'suspicions_refuted',
   'dropped by an old owner',
   'hint of a former owner',
@@ -41,15 +41,15 @@ export const sometimes: readonly string[] = [
   'torn tail found',
   'full disk noticed',
   'backup restored',
-  'a disk that went back noticed',
+  'disk rollback detected',
   'a tombstone beside a value',
-  'told of what was forgotten',
+  'purged version received again',
   'tombstone reaped',
   'version vector pruned',
-  'hash trees checked',
+  'Merkle trees checked',
 ];
 
-/** Runs after which each of them must have been seen. */
+/** A campaign with at least this many runs must reach every required mark. */
 export const enoughRuns = 20_000;
 
 export function neverReached(counts: ReadonlyMap<string, number>): string[] {

@@ -4,8 +4,8 @@ import { type FrozenMap, SortedMap } from './sorted-map.ts';
 
 const names = [...'abcdef'];
 
-describe('the map of a simulated disk', () => {
-  it('shows in each frozen view what it held then, whatever has changed since', () => {
+describe('SortedMap', () => {
+  it('keeps each frozen view unchanged by later writes', () => {
     const steps = fc.array(
       fc.record({
         name: fc.constantFrom(...names),

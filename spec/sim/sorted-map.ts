@@ -1,15 +1,15 @@
 /**
- * An ordered map from names (bytes as latin1 text, so that the order of names is that of the bytes)
- * to rows. `freeze` hands out a view that never changes. It copies nothing: each later change leaves
- * the row that it replaces in an undo log, where the view looks first.
+ * An ordered map from names to rows. Names are bytes encoded as latin1, so string order equals byte
+ * order. `freeze` returns an immutable snapshot without copying: each later change saves the
+ * replaced row in an undo log, which the snapshot consults first.
  */
 export interface FrozenMap {
   get(name: string): Buffer | undefined;
-  /** Names from `from`, below `to`, in order; the caller's to keep. */
+  /** Returns the names in [from, to) in order, as a new array. */
   range(from: string, to: string): string[];
 }
 
-/** The rows as they were at one `freeze`, of the names that changed before the next. */
+/** The rows at the time of one `freeze`, for the names that changed before the next. */
 interface UndoLog {
   readonly rows: Map<string, Buffer | undefined>;
   next?: UndoLog;
@@ -83,7 +83,7 @@ export class SortedMap implements FrozenMap {
       .sort();
   }
 
-  /** Where `name` is, or would be. */
+  /** Returns the index of `name`, or its insertion point. */
   #indexOf(name: string): number {
     let low = 0;
     let high = this.#names.length;

@@ -1,6 +1,7 @@
 /**
- * The node that decides on a collection lacks the newest record of its key, or has none yet: it is
- * still filling itself, or was away. Nothing in the background brings it in these specs.
+ * A coordinator whose metadata record for a key is stale or missing, because it was down or is
+ * still bootstrapping. Hints, transfers and anti-entropy are disabled, so nothing repairs it in the
+ * background.
  */
 import { expect } from 'chai';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
@@ -9,13 +10,15 @@ import { SimRing } from './sim-ring.ts';
 
 const directives = { partitions: '8', 'hint-quota-bytes': '0' };
 const keys = [...'abcdefghijkl'];
-/** Longer than a node asks all owners because one has come or gone. */
+/**
+ * Longer than the period after a node goes up or down in which coordinators read from all owners.
+ */
 const calmMs = 15_000;
 
 const namesOf = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, at) => `${at}`);
 
-describe('a node that lacks the newest record of a key', () => {
+describe('a coordinator with a stale or missing record of a key', () => {
   let ring: SimRing;
 
   beforeEach(async () => {
@@ -23,7 +26,7 @@ describe('a node that lacks the newest record of a key', () => {
     for (const kind of [peerKinds.transfer, ...Object.values(syncKinds)]) ring.withheld.add(kind);
   });
 
-  /** The first node misses what is done meanwhile. */
+  /** Runs `action` while the first node is down. */
   async function without(action: () => Promise<unknown>): Promise<void> {
     await ring.time.advance(2000);
     ring.crash(0, 'process');
@@ -56,7 +59,7 @@ describe('a node that lacks the newest record of a key', () => {
     await ring.time.advance(15_000);
   }
 
-  it('does not count on from nothing with an owner that has lost that record', async () => {
+  it('does not restart a counter from zero when a second owner has lost the record', async () => {
     const counters = namesOf(40);
     await without(async () => {
       for (const key of counters) await ring.run(1, 'INCRBY', key, 100);
@@ -71,13 +74,13 @@ describe('a node that lacks the newest record of a key', () => {
     for (const key of counters) expect(await ring.run(0, 'INCR', key), key).to.equal(101);
   });
 
-  it('does not delete a copy because all that it has of it is one removal', async () => {
+  it('does not delete a copied set when it holds only one removal from that set', async () => {
     await makeCopies();
     await removeOneDuringJoin();
     await expectSizes(1000);
   });
 
-  it('does not count itself among the owners that it asks while it fills itself', async () => {
+  it('does not count itself toward the read quorum while bootstrapping', async () => {
     await without(makeCopies);
     await ring.time.run(ring.join(3, [1]));
     await ring.time.advance(calmMs);
@@ -88,23 +91,23 @@ describe('a node that lacks the newest record of a key', () => {
     }
   });
 
-  it('does not show a large collection that was deleted while it was away', async () => {
+  it('does not return a large collection that was deleted while it was down', async () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'SADD', key, ...namesOf(5000));
     await without(async () => expect(await ring.run(1, 'DEL', key)).to.equal(1));
-    // The owner that is left is the one that it has asked for the elements at its start.
+    // The remaining peer is the one from which the node fetched the elements at startup.
     await ring.time.run(ring.stop(1));
     expect(await ring.run(0, 'SCARD', key)).to.equal(0);
   });
 
-  it('does not hand out the items of a queue that was emptied while it was away', async () => {
+  it('does not pop items from a queue that was emptied while it was down', async () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'RPUSH', key, 'a', 'b');
     await without(async () => expect(await ring.run(1, 'LPOP', key, 2)).to.have.length(2));
     expect(await ring.run(1, 'LPOP', key)).to.equal(null);
   });
 
-  it('does not write over a hash that has expired for itself alone', async () => {
+  it('does not treat a hash as expired after missing its PERSIST', async () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'HSET', key, 'a', 1);
     await ring.run(1, 'EXPIRE', key, 6);
@@ -113,7 +116,7 @@ describe('a node that lacks the newest record of a key', () => {
     expect(await ring.run(1, 'HGET', key, 'a')).to.equal('1');
   });
 
-  it('does not bring back an expired hash by a write whose client has seen its end', async () => {
+  it('does not resurrect an expired hash on a DYN.PUT whose context was read after the expiry', async () => {
     const key = await keyOwnedBy('n1');
     let context = '';
     await without(async () => {
@@ -128,7 +131,7 @@ describe('a node that lacks the newest record of a key', () => {
     expect(await ring.run(1, 'GET', key)).to.equal('v');
   });
 
-  it('does not pop from a list under a string, of which the other owner has missed the list', async () => {
+  it('does not pop from a list hidden by a string when its peer has only the string', async () => {
     const key = await keyOwnedBy('n1,n2');
     const part = async (...pairs: readonly (readonly [number, number])[]): Promise<void> => {
       for (const from of [0, 1, 2]) {
@@ -153,7 +156,7 @@ describe('a node that lacks the newest record of a key', () => {
     expect(await ring.run(0, 'LPOP', key)).to.match(/^-WRONGTYPE/);
   });
 
-  it('does not hand out items that others have handed out and forgotten', async () => {
+  it('does not return items that other owners have already popped and purged', async () => {
     const key = await keyOwnedBy('n2,n1');
     await ring.run(1, 'RPUSH', key, 'old', 'older');
     const mend = ring.split();

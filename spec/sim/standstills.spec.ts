@@ -1,14 +1,14 @@
-/** Nodes that stand still for a moment hand over and take over again, while clients write. */
+/** Nodes that stall briefly under write load, step down and then reacquire leadership. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
-/** Long enough for the node to hand over; too short for others to call it down. */
+/** Long enough for a node to step down, but too short for its peers to mark it down. */
 const standstillMs = 650;
-/** Far less than the time of a request. */
+/** Well below the request timeout. */
 const patienceMs = 2200;
 const everyMs = 25;
 
-/** Increments keys through these nodes for a while; answers with what has failed or was slow. */
+/** Increments keys through the given nodes and returns the requests that failed or were slow. */
 async function complaintsOf(
   ring: SimRing,
   nodes: readonly number[],
@@ -22,7 +22,7 @@ async function complaintsOf(
       const fromMs = ring.time.nowMs;
       const note = (reply: unknown): void => {
         const tookMs = Math.round(ring.time.nowMs - fromMs);
-        // What a node had begun before it stood still is refused.
+        // A node may refuse requests that it started before it stalled.
         const isFine = reply === 1 || /^-UNAVAILABLE/.test(`${reply}`);
         if (!isFine || tookMs > patienceMs) complaints.push(`${key}: ${reply} after ${tookMs} ms`);
       };
@@ -43,12 +43,12 @@ function standStill(ring: SimRing, node: number, afterMs: number): void {
 async function slowRing(nodes: number): Promise<SimRing> {
   let delayMs = 1;
   const ring = await new SimRing(91, { nodes, network: { delayMs: () => delayMs } }).found();
-  // Step by step, or it would be a silence.
+  // Raise the latency gradually, because a sudden jump would look like an unresponsive peer.
   for (; delayMs < 60; delayMs += 10) await ring.time.advance(100);
   return ring;
 }
 
-/** One connection makes some keys longer; answers with the replies for each, in their order. */
+/** Appends to several keys over one connection and returns each key's replies in request order. */
 async function lengthsBy(ring: SimRing, node: number, verb: string): Promise<unknown[][]> {
   const session = ring.session(node);
   const replies = Array.from({ length: 16 }, (): PromiseLike<unknown>[] => []);
@@ -63,16 +63,16 @@ async function lengthsBy(ring: SimRing, node: number, verb: string): Promise<unk
 
 const oneToForty = Array.from({ length: 40 }, (_, at) => at + 1);
 
-describe('nodes that stand still, on a network or machine that is slow,', () => {
+describe('process stalls on a slow network', () => {
   for (const [times, which] of [
-    [[200], 'one alone'],
-    [[200, 300], 'two together'],
-    [[200, 450], 'one soon after another'],
-    [[200, 210], 'two in the same moment'],
-    [[200, 200, 200], 'all, as with their machine'],
-    [[300, 200, 250], 'all, one after another'],
+    [[200], 'one node stalls'],
+    [[200, 300], 'two nodes stall together'],
+    [[200, 450], 'two nodes stall in quick succession'],
+    [[200, 210], 'two nodes stall almost simultaneously'],
+    [[200, 200, 200], 'all nodes stall simultaneously'],
+    [[300, 200, 250], 'all nodes stall in quick succession'],
   ] as const) {
-    it(`do not wait for writes that wait for them: ${which}`, async () => {
+    it(`does not deadlock leadership changes with pending writes when ${which}`, async () => {
       const ring = await slowRing(3);
       for (const [node, afterMs] of times.entries()) standStill(ring, node, afterMs);
       expect(await complaintsOf(ring, [0, 1, 2])).to.deep.equal([]);
@@ -81,11 +81,11 @@ describe('nodes that stand still, on a network or machine that is slow,', () => 
 
   for (const verb of ['APPEND', 'RPUSH']) {
     for (const [times, which] of [
-      [[200], 'one alone'],
-      [[200, 200], 'two together'],
-      [[200, 200, 200], 'all owners of a key'],
+      [[200], 'one node stalls'],
+      [[200, 200], 'two nodes stall together'],
+      [[200, 200, 200], 'all owners of a key stall'],
     ] as const) {
-      it(`refuse no ${verb} of a connection to another node, and keep its order: ${which}`, async () => {
+      it(`applies every ${verb} sent through a healthy node in order when ${which}`, async () => {
         const ring = await slowRing(5);
         for (const [node, afterMs] of times.entries()) standStill(ring, node, afterMs);
         for (const lengths of await lengthsBy(ring, 4, verb)) {
@@ -96,10 +96,10 @@ describe('nodes that stand still, on a network or machine that is slow,', () => 
   }
 });
 
-describe('two nodes that become remote together, and both hand over,', () => {
+describe('two nodes that step down together because their latency rises', () => {
   for (const words of [['INCR'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1']]) {
-    it(`do not wait for an ${words[0]} that each has sent to the other`, async () => {
-      // Few schedules have both within one round trip.
+    it(`do not deadlock on ${words[0]} commands that they forwarded to each other`, async () => {
+      // Try several seeds, because few make both nodes step down within one round trip.
       for (let seed = 1; seed <= 8; seed += 1) {
         const ring = await new SimRing(seed, { nodes: 5 }).found();
         for (const node of [0, 1]) ring.network.move(ring.at(node).host, 50);
@@ -109,9 +109,9 @@ describe('two nodes that become remote together, and both hand over,', () => {
   }
 });
 
-describe('owners that have all handed over, on a fast network,', () => {
+describe('a key whose owners have all stepped down, on a fast network', () => {
   for (const verb of ['APPEND', 'RPUSH']) {
-    it(`let ${verb} wait until one of them has taken over`, async () => {
+    it(`queues ${verb} until an owner reacquires leadership`, async () => {
       const ring = await new SimRing(91, { nodes: 5 }).found();
       for (const node of [0, 1, 2]) standStill(ring, node, 200 + 20 * node);
       for (const lengths of await lengthsBy(ring, 4, verb)) {
@@ -121,8 +121,8 @@ describe('owners that have all handed over, on a fast network,', () => {
   }
 });
 
-describe('a read behind a write of its connection', () => {
-  it('sees that write, though an owner stood still with both under way', async () => {
+describe('a read pipelined after a write', () => {
+  it('sees the write even if an owner stalls while both are in flight', async () => {
     const ring = await slowRing(3);
     const session = ring.session(1);
     const keys = Array.from({ length: 16 }, (_, at) => `list ${at}`);
@@ -130,7 +130,7 @@ describe('a read behind a write of its connection', () => {
       void ring.begin(1, session, 'RPUSH', key, 'x');
       return ring.begin(1, session, 'LLEN', key);
     });
-    // They have arrived, and wait for a quorum.
+    // Stall once the requests have arrived and are waiting for a quorum.
     standStill(ring, 0, 90);
     expect(await ring.time.run(Promise.all(lengths))).to.deep.equal(keys.map(() => 1));
   });

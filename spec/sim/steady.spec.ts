@@ -1,12 +1,12 @@
 /**
- * What clients notice of a ring that is operated as planned: nothing. Commands of every kind go
- * through all nodes while those restart, join and leave.
+ * Planned maintenance must be invisible to clients. Commands of every kind are sent through all
+ * nodes while nodes restart, join and leave.
  */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
 const script = 'redis.call("INCR", KEYS[1]) return redis.call("EXPIRE", KEYS[1], 100)';
-/** What a client sends at once; `n` grows from one to the next. */
+/** Request templates. `|` separates pipelined commands, and `n` increases over time. */
 const requests: readonly ((n: number) => string)[] = [
   (n) => `SET plain${n % 40} ${n}`,
   (n) => `GET plain${n % 40}`,
@@ -37,7 +37,7 @@ const requests: readonly ((n: number) => string)[] = [
   () => 'PUBLISH channel hello',
 ];
 const everyMs = 40;
-/** The slowest that a client is to notice. */
+/** Maximum acceptable latency, in simulated time. */
 const patienceMs = 250;
 
 class Clients {
@@ -54,11 +54,12 @@ class Clients {
     });
   }
 
-  /** Settles when the last one has its answer. */
+  /** Stops sending and waits for the outstanding replies. */
   async end(): Promise<void> {
     this.#isOver = true;
     await this.#ring.time.advance(10 * patienceMs);
-    if (this.answered < this.#sent) this.complaints.push(`${this.#sent - this.answered} wait`);
+    if (this.answered < this.#sent)
+      this.complaints.push(`${this.#sent - this.answered} requests have no reply`);
   }
 
   #send(node: number): void {
@@ -92,14 +93,14 @@ class Clients {
 }
 
 const plans: Readonly<Record<string, (ring: SimRing) => Promise<void>>> = {
-  'while every node restarts': async (ring) => {
+  'during a rolling restart': async (ring) => {
     for (const node of ring.present) {
       await ring.time.run(ring.stop(node));
       await ring.time.run(ring.start(node));
       await ring.time.advance(400);
     }
   },
-  'while a node joins, and another one leaves and stops': async (ring) => {
+  'while one node joins and another leaves and stops': async (ring) => {
     await ring.time.run(ring.join(4, [0]));
     await ring.time.advance(1500);
     expect(await ring.run(0, 'DYN.RING', 'LEAVE', 'n3')).to.equal('+OK');
@@ -110,7 +111,7 @@ const plans: Readonly<Record<string, (ring: SimRing) => Promise<void>>> = {
 
 describe('clients of a ring', () => {
   for (const [what, run] of Object.entries(plans)) {
-    it(`get every answer at once, and no error, ${what}`, async () => {
+    it(`see no errors or slow replies ${what}`, async () => {
       const ring = await new SimRing(51, { nodes: 4, machines: 5 }).found();
       await ring.run(0, 'XGROUP', 'CREATE', 'stream', 'workers', '0', 'MKSTREAM');
       await ring.time.advance(2000);

@@ -1,4 +1,4 @@
-/** Streams over a ring that splits: what each side adds, and what is left of it. */
+/** Streams and consumer groups in a ring, under network partitions and process pauses. */
 import { expect } from 'chai';
 import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
 import type { Word } from './sim-connection.ts';
@@ -6,12 +6,12 @@ import { SimRing } from './sim-ring.ts';
 
 const nodes = [0, 1, 2];
 const settleMs = 20_000;
-/** Each side goes on with one owner. */
+/** With R = W = 1, both sides of a partition stay available. */
 const directives = { quorum: '3 1 1' };
 
 type Entry = readonly [id: string, fields: readonly string[]];
 
-/** The entries that all nodes show, once they agree. */
+/** Waits until all nodes return the same entries, and returns them. */
 async function agreedEntries(ring: SimRing, key: string): Promise<readonly Entry[]> {
   let shown: readonly Entry[] = [];
   const areAgreed = async (): Promise<boolean> => {
@@ -30,7 +30,7 @@ async function agreedEntries(ring: SimRing, key: string): Promise<readonly Entry
 }
 
 describe('a stream in a simulated ring', () => {
-  it('keeps every entry of both sides of a split, also those of the same moment', async () => {
+  it('keeps all entries from both sides of a partition, even those added simultaneously', async () => {
     const ring = await new SimRing(51, { nodes: 3, directives }).found();
     const added = [await ring.run(1, 'XADD', 'stream', '*', 'n', 'first')];
     await ring.time.advance(500);
@@ -48,7 +48,7 @@ describe('a stream in a simulated ring', () => {
     expect(new Set(ids).size).to.equal(21);
   });
 
-  it('confirms no entry for a group that its node has stood still with', async () => {
+  it('returns UNCERTAIN for an XADD that spans a pause only if the stream has a consumer group', async () => {
     const ring = await new SimRing(57, { nodes: 3, network: { delayMs: () => 10 } }).found();
     await ring.run(0, 'XGROUP', 'CREATE', '{s}jobs', 'team', 0, 'MKSTREAM');
     const keys = ['{s}jobs', '{s}news'];
@@ -72,7 +72,7 @@ describe('a stream in a simulated ring', () => {
     expect([...seen]).to.deep.equal(['{s}jobs -UNCERTAIN', '{s}news id']);
   });
 
-  it('gives a consumer that has waited a thousand entries, and the next one the rest', async () => {
+  it('delivers 1000 entries to one blocked consumer and the rest to the next', async () => {
     const ring = await new SimRing(58, { nodes: 3 }).found();
     await ring.run(0, 'XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM');
     const answers = ring.present.slice(1).map((node) => {
@@ -86,7 +86,7 @@ describe('a stream in a simulated ring', () => {
     expect(given.map(([stream]) => stream?.[1].length)).to.have.members([1000, 200]);
   });
 
-  it('keeps what is pending on both sides, and forgets what either has acknowledged', async () => {
+  it('merges pending entries after a partition and drops those acknowledged on either side', async () => {
     const ring = await new SimRing(52, { nodes: 3, directives }).found();
     for (const id of ['1-0', '2-0', '3-0', '4-0']) await ring.run(1, 'XADD', 's', id, 'n', id);
     expect(await ring.run(1, 'XGROUP', 'CREATE', 's', 'g', 0)).to.equal('+OK');
@@ -108,11 +108,11 @@ describe('a stream in a simulated ring', () => {
         return shown.every((one) => JSON.stringify(one) === JSON.stringify(expected));
       },
       settleMs,
-      'all nodes show what is pending',
+      'all nodes report the same pending entries',
     );
   });
 
-  it('is not written by a client that reads it, so WAIT does not count it', async () => {
+  it('does not count XREAD as a write for WAIT', async () => {
     const ring = await new SimRing(53, { nodes: 3 }).found();
     const session = ring.session(0);
     const run = (...words: readonly Word[]) => ring.time.run(ring.begin(0, session, ...words));

@@ -1,4 +1,4 @@
-/** A string is written over a hash, and not all owners of the key hear of it at once. */
+/** Overwriting a hash with a string when not all owners receive the write immediately. */
 import { expect } from 'chai';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
@@ -6,7 +6,10 @@ import { SimRing } from './sim-ring.ts';
 const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);
 const healedMs = 10_000;
 
-/** Each key is a hash, or what `make` makes. Then the first node runs one command, and the others another. */
+/**
+ * Creates the keys with `make`, partitions the ring, runs `first` on the isolated node and `second`
+ * on the other side, and then heals the partition.
+ */
 async function afterSplit(first: string, second: string, make = ['HSET']): Promise<SimRing> {
   const ring = await new SimRing(81, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
   for (const key of keys) await ring.run(0, ...make.toSpliced(1, 0, key), 'old', 1);
@@ -28,12 +31,12 @@ async function expectEverywhere(ring: SimRing, command: string, expected: unknow
   }
 }
 
-describe('a string that one side of a split has written over a hash', () => {
+describe('a string written over a hash on one side of a network partition', () => {
   const set = 'SET KEY string';
   for (const inOrder of [(other: string) => [set, other], (other: string) => [other, set]]) {
     const healed = (other: string) => afterSplit(...(inOrder(other) as [string, string]));
 
-    it(`gives way to what the other side has added: ${inOrder('HSET').join(', ')}`, async () => {
+    it(`loses to a field added concurrently on the other side: ${inOrder('HSET').join(', ')}`, async () => {
       const ring = await healed('HSET KEY new 1');
       await expectEverywhere(ring, 'HKEYS', ['new']);
       for (const key of keys) expect(await ring.run(1, 'DEL', key)).to.equal(1);
@@ -42,7 +45,7 @@ describe('a string that one side of a split has written over a hash', () => {
     });
 
     for (const expire of ['EXPIRE KEY 5000', 'PEXPIRE KEY 100']) {
-      it(`is not lost by an expiry of the hash: ${inOrder(expire).join(', ')}`, async () => {
+      it(`survives a concurrent TTL on the hash: ${inOrder(expire).join(', ')}`, async () => {
         const ring = await healed(expire);
         await expectEverywhere(ring, 'GET', 'string');
         await expectEverywhere(ring, 'TTL', -1);
@@ -51,15 +54,15 @@ describe('a string that one side of a split has written over a hash', () => {
   }
 });
 
-describe('a stream that one side of a split has deleted', () => {
-  it('is gone though the other side has given it an expiry', async () => {
+describe('a stream deleted on one side of a network partition', () => {
+  it('stays deleted even if the other side set a TTL', async () => {
     const ring = await afterSplit('DEL KEY', 'EXPIRE KEY 5000', ['XADD', '*']);
     await expectEverywhere(ring, 'EXISTS', 0);
   });
 });
 
-describe('a string that is written over a hash by an owner that has just come back', () => {
-  it('replaces the fields that this owner has missed, with R = W = 1 too', async () => {
+describe('a string written over a hash by an owner that has just restarted', () => {
+  it('also replaces the fields that the owner missed, even with R = W = 1', async () => {
     const directives = { quorum: '3 1 1', 'hint-quota-bytes': '0' };
     const ring = await new SimRing(84, { nodes: 3, directives }).found();
     const many = Array.from({ length: 20 }, (_, at) => `key${at}`);
@@ -75,8 +78,8 @@ describe('a string that is written over a hash by an owner that has just come ba
   });
 });
 
-describe('a string that is written over a hash while two of its owners are down', () => {
-  it('has replaced the hash when they are back', async () => {
+describe('a string written over a hash while two owners are down', () => {
+  it('replaces the hash on those owners when they return', async () => {
     const ring = await new SimRing(82, { nodes: 5 }).found();
     const many = Array.from({ length: 40 }, (_, at) => `key${at}`);
     for (const key of many) await ring.run(0, 'HSET', key, 'old', 1);
@@ -93,9 +96,9 @@ describe('a string that is written over a hash while two of its owners are down'
   });
 });
 
-describe('a string that is written over a hash whose time is over', () => {
+describe('a string written over an expired hash', () => {
   for (const nodes of [1, 3]) {
-    it(`stays, and so does the end of the hash, on ${nodes} nodes`, async () => {
+    it(`persists without resurrecting the hash, on ${nodes} node(s)`, async () => {
       const ring = await new SimRing(83, { nodes }).found();
       const writes = [['SET'], ['SETNX'], ['APPEND'], ['GETSET'], ['DYN.PUT', '']] as const;
       for (const [verb, ...context] of writes) {
@@ -113,9 +116,9 @@ describe('a string that is written over a hash whose time is over', () => {
   }
 });
 
-describe('a delete with a context', () => {
+describe('DYN.DEL on a hash', () => {
   for (const nodes of [1, 3]) {
-    it(`brings no expired hash back, and refuses a living one, on ${nodes} nodes`, async () => {
+    it(`refuses a live hash and does not resurrect an expired one, on ${nodes} node(s)`, async () => {
       const ring = await new SimRing(93, { nodes }).found();
       await ring.run(0, 'HSET', 'session', 'token', 'secret');
       await ring.run(0, 'PEXPIRE', 'session', 100);
@@ -130,9 +133,10 @@ describe('a delete with a context', () => {
   }
 });
 
-describe('a SET that a fallback keeps for an owner', () => {
-  it('replaces a set that the first owner has missed and the third one holds', async () => {
-    // An owner that takes ten times as long as usual is not waited for.
+describe('a SET that reaches its quorum through a fallback node', () => {
+  it('replaces a set that the coordinator missed but the third owner holds', async () => {
+    // Avoid latency outliers: the coordinator does not wait for an owner ten times slower than
+    // usual.
     const ring = await new SimRing(93, {
       ...{ nodes: 5, directives: { partitions: '8' } },
       network: { delayMs: (random) => 1 + random.below(4) },

@@ -1,4 +1,4 @@
-/** What happened, one line an event: time, node, event; and a hash of it all. */
+/** The event log of a run, with one line per event (time, node, text) and a hash of all events. */
 import { createHash } from 'node:crypto';
 
 export class Trace {
@@ -10,14 +10,14 @@ export class Trace {
     this.#nowMs = nowMs;
   }
 
-  /** `text` is for people. */
+  /** Appends a human-readable line. */
   add(node: string, text: string): void {
     const line = `${this.#nowMs().toFixed(3).padStart(10)} ${node.padEnd(6)} ${text}`;
     this.lines.push(line);
     this.#hash.update(line);
   }
 
-  /** Counts in the hash and is not shown. */
+  /** Adds data to the hash without logging it. */
   mix(text: string | Buffer): void {
     this.#hash.update(text);
   }

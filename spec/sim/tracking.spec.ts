@@ -6,7 +6,9 @@ const readsArgument = "return(redis.call('get',ARGV[1]))";
 const script = `${readsArgument} 1 {t}declared {t}read`;
 const on = 'CLIENT TRACKING ON';
 
-/** What the client sends, and the keys that are invalidated when another client changes both. */
+/**
+ * The client's commands, and the keys invalidated when another client then writes both test keys.
+ */
 const cases: { readonly [title: string]: readonly [readonly string[], readonly string[]] } = {
   'tracks the keys that EVAL reads': [[on, `EVAL ${script}`], ['{t}read']],
   'tracks the keys that EVAL_RO reads': [[on, `EVAL_RO ${script}`], ['{t}read']],
@@ -92,7 +94,7 @@ for (const nodes of [1, 4]) {
       });
     }
 
-    it('invalidates a key that changes before the script has answered, once', async () => {
+    it('sends one invalidation for a key that changes before the script replies', async () => {
       for (const node of ring.present) {
         const { send, invalidated } = await connect(ring, node);
         const increments = "EVAL redis.call('set',ARGV[1],redis.call('strlen',ARGV[1])) 1 {t} {t}n";

@@ -1,17 +1,18 @@
 /**
- * Transfers between accounts, by transactions and by scripts, through all nodes, while one kind of
- * trouble happens. An account is the list of its transfers: a text, or a hash. So every reader sees
- * which units it was shown, and not only whether the sum is right:
+ * Bank workload. Clients transfer between accounts with transactions and scripts, through all
+ * nodes, under one kind of fault. An account is a string or hash that lists its transfer ids, so a
+ * read shows exactly which transactions it observed, not just a balance:
  *
- *   T1  a reader of all accounts together sees a transfer in both of its accounts or in none, and
- *       all that were acknowledged before
- *   T2  in the end that is so at every node, for the unanswered ones too: each transfer has happened
- *       once, or not at all
- *   T3  while all nodes are there, each is done; a clean stop puts none in doubt at other nodes
+ *   T1  an atomic read of all accounts sees each transfer in both of its accounts or in neither,
+ *       and sees every transfer that was acknowledged earlier
+ *   T2  after healing this holds on every node, including for transfers with an unknown outcome:
+ *       each was applied once or not at all
+ *   T3  every transfer succeeds while all nodes are up, and a clean stop makes no transfer
+ *       uncertain on other nodes
  *
- * A transfer whose client was told nothing may be seen by half until the owners have met. While
- * nodes disagree on what is up, transfers may replace one another, as two INCR may: after cuts and
- * long pauses that is counted, and fails no run.
+ * A transfer with an unknown outcome may be partially visible until the owners have synchronized.
+ * While nodes disagree on which members are up, transfers can overwrite each other, as concurrent
+ * INCRs can. After cuts and long pauses such anomalies are counted but do not fail the run.
  */
 import { refusals } from '../linearizability/recorder.ts';
 import { type Errands, type Findings, nodes, type Requests, runErrands } from './errands.ts';
@@ -23,29 +24,29 @@ const troubles = [
   ...(['pause', 'cut', 'long pause', 'slow disks'] as const),
 ] as const;
 type Trouble = (typeof troubles)[number];
-/** Nodes may disagree on what is up. */
+/** Scenarios in which nodes may disagree on which members are up. */
 const divisive: ReadonlySet<Trouble> = new Set(['cut', 'long pause']);
 
 const calm: ReadonlySet<Trouble> = new Set(['none', 'crowd', 'slow disks']);
-/** Deposits and transfers follow each other closely, on two accounts. */
+/** Scenarios with rapid deposits and transfers on only two accounts. */
 const pressing: ReadonlySet<Trouble> = new Set(['crowd', 'slow disks']);
-/** Different nodes decide on them. */
+/** Two accounts with different coordinators. */
 const crowded = ['ann', 'eve'];
-/** At each node more clients want the first account than it does requests at once. */
+/** Enough clients that requests for the first account exceed each node's concurrency limit. */
 const crowdClients = 300;
 const requestsOfClient: { readonly [trouble in Trouble]?: readonly [number, number] } = {
   crowd: [1, 3],
   'slow disks': [30, 80],
 };
-/** Longer than any run. */
+/** Long enough that no account expires during a run. */
 const lifeSeconds = 86_400;
 
 const accounts = ['ann', 'bob', 'eve', 'joe'];
-/** A node that is silent for 800 ms is called down. */
+/** Stays below the 800 ms of silence after which a node is marked down. */
 const pauseMsMax = 600;
-/** A slow disk takes up to so many times as long. */
+/** Maximum latency multiplier of a slow disk. */
 const slownessMax = 20;
-/** From its request until the last owner has stored it, a unit takes about so long. */
+/** Approximate time from a transaction's request until the last owner has stored it. */
 const unitMs = 12;
 
 type Fate = 'acknowledged' | 'refused' | 'unknown';
@@ -53,16 +54,16 @@ type Fate = 'acknowledged' | 'refused' | 'unknown';
 interface Transfer {
   readonly id: string;
   readonly node: number;
-  /** Two accounts, or one: money that comes from outside. */
+  /** Two accounts for a transfer, or one for a deposit. */
   readonly between: readonly string[];
   untilMs: number;
   fate: Fate;
 }
 
-/** For each account how often it has each transfer. */
+/** For each account, the number of times that it contains each transfer id. */
 type Books = readonly (readonly [account: string, times: Readonly<Record<string, number>>])[];
 
-/** What a reader was shown that began to ask at this time. */
+/** The result of reading all accounts, and the time at which the read started. */
 interface Look {
   readonly books: Books;
   readonly sinceMs: number;
@@ -82,11 +83,11 @@ class Bank {
   readonly #isText: boolean;
   readonly #transfers = new Map<string, Transfer>();
   readonly #looks: Look[] = [];
-  /** Nodes to which something has happened. */
+  /** Nodes that have been hit by a fault. */
   readonly #struck = new Set<number>();
   readonly #failures: string[] = [];
   readonly #counts = new Map<string, number>();
-  /** Transfers from now on until one is disturbed. */
+  /** Number of transfers until the next fault. */
   #calm: number;
   #blows: number;
 
@@ -137,7 +138,9 @@ class Bank {
     }
   }
 
-  /** A write that takes a place in the throttle: deposits of one account share theirs. */
+  /**
+   * Sends an EXPIRE, which takes its own throttle slot, whereas deposits to an account share one.
+   */
   async #prolong(node: number): Promise<void> {
     const [account = ''] = this.#accounts;
     const [reply] = await this.#errands.ask(node, [['expire', account, `${lifeSeconds}`]]);
@@ -171,12 +174,12 @@ class Bank {
     }
     const script = `redis.call(ARGV[1], KEYS[1], unpack(ARGV, 3))
       redis.call(ARGV[1], KEYS[2] or ARGV[2], unpack(ARGV, 3)) return 1`;
-    // The second key is declared, or found out on the way.
+    // The second key is either declared or discovered while the script runs.
     const keys = kind === 1 ? ['2', from, to] : ['1', from];
     return [['eval', script, ...keys, name, to, ...rest]];
   }
 
-  /** Something happens while a unit is on its way. */
+  /** Occasionally schedules a fault to hit while the next transaction is in flight. */
   #disturb(node: number): void {
     this.#calm -= 1;
     if (this.#calm > 0 || this.#blows === 0) return;
@@ -189,7 +192,7 @@ class Bank {
     const errands = this.#errands;
     const random = this.#random;
     const { ring } = errands;
-    // One at a time.
+    // Allow only one fault at a time.
     const isStruck = ring.machines.some(({ paused, state }) => paused || state === 'stopping');
     if (!ring.isWhole || isStruck) return;
     const victim = random.chance(0.7) ? node : random.below(nodes);
@@ -211,7 +214,7 @@ class Bank {
     strikes[this.#trouble]();
   }
 
-  /** All accounts in one transaction; undefined: there was no answer. */
+  /** Reads all accounts in one transaction. Returns undefined if it fails. */
   async #read(node: number): Promise<Books | undefined> {
     const look = this.#isText ? 'get' : 'hgetall';
     const looks = this.#accounts.map((account) => [look, account]);
@@ -244,11 +247,11 @@ class Bank {
       const [least, most] = [Math.min(...times), Math.max(...times)];
       const what =
         (most > 1 && 'twice') ||
-        (least < most && (rule === 'T2' || fate !== 'unknown') && 'by half') ||
+        (least < most && (rule === 'T2' || fate !== 'unknown') && 'partially') ||
         (most > 0 && fate === 'refused' && 'although refused') ||
-        (most === 0 && untilMs < sinceMs && 'not at all');
+        (most === 0 && untilMs < sinceMs && 'zero times');
       if (what === false) continue;
-      const story = `${rule}: ${JSON.stringify(transfer)} happened ${what}`;
+      const story = `${rule}: ${JSON.stringify(transfer)} was applied ${what}`;
       this.#errands.ring.trace.add('bank', `${story}: ${JSON.stringify(books)} since ${sinceMs}`);
       if (divisive.has(this.#trouble)) this.#count(`${rule} ${what}, ${this.#trouble}`);
       else this.#failures.push(`${story} (${this.#trouble})`);
@@ -268,7 +271,7 @@ function fateIn(reply: unknown): Fate {
     : 'unknown';
 }
 
-/** How often each transfer is in an account, in any order. */
+/** Counts the occurrences of each transfer id in an account. */
 function timesIn(book: unknown): Readonly<Record<string, number>> {
   const times = new Map<string, number>();
   const ids = typeof book === 'string' ? book.split(',').slice(0, -1) : [];

@@ -1,13 +1,13 @@
 /**
- * What must hold while one layout of the ring gives way to the next (rule: layout change):
+ * Checks the invariants of a layout change (rule: layout change):
  *
- *   W1    an acknowledged write is on W owners, or hints for them, by every layout that its
- *         coordinator went by from the beginning of the request to its answer
- *   I13   a read that goes by a layout finds at its new owners all that had been acknowledged by W
- *         owners before any node adopted it
+ *   W1    an acknowledged write is on W owners, or in hints for them, in every layout that its
+ *         coordinator used for the whole duration of the request
+ *   I13   when reads switch to a layout, its new owners hold every write that W owners had
+ *         acknowledged before any node adopted it
  *
- * Both are read off the disks, W1 at each answer, I13 when a table first says that it is read from.
- * What faults have destroyed since is not asked for.
+ * Both are checked against the disks: W1 at each reply, and I13 when the first node switches its
+ * reads. Writes that a fault may have destroyed are exempt.
  */
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { KnownWrite } from './dots.ts';
@@ -24,17 +24,17 @@ interface Sure {
 
 const late: readonly string[] = ['slow-disk', 'failing-disk', 'full-disk', 'relapse'];
 
-/** Whether every node goes by the table that is on its disk. */
+/** True if no fault in the plan can make a node's active layouts differ from those on its disk. */
 export function hasPromptTables({ actions }: Plan): boolean {
   return actions.every(({ fault }) => !late.includes(fault.kind));
 }
 
 export class Transitions {
   readonly #referee: Omit<Referee, 'transitions'>;
-  /** Whether there is anything to look for. */
+  /** False if the plan has no ring changes, so there is nothing to check. */
   readonly #isActive: boolean;
   readonly #isPrompt: boolean;
-  /** Acknowledged by W owners in each layout that was in use. */
+  /** Acknowledged writes that were on W owners in every layout then in use. */
   #sure: Sure[] = [];
   #reading: Layout | undefined;
 
@@ -44,12 +44,12 @@ export class Transitions {
     this.#isPrompt = hasPromptTables(plan);
   }
 
-  /** Data was lost: what was sure is so no more. */
+  /** Stops tracking all earlier writes, because a node has lost data. */
   robbed(): void {
     this.#sure = [];
   }
 
-  /** An operation that made these writes was answered with OK. */
+  /** Checks invariant W1 for the writes of an acknowledged operation. */
   acknowledged(running: Running, key: string, writes: readonly KnownWrite[]): void {
     if (!this.#isActive || running.robbed.size > 0 || writes.length === 0) return;
     for (const write of writes) this.note(key, write, running.w);
@@ -62,7 +62,7 @@ export class Transitions {
       complain('W1', `#${running.operation.id} was acknowledged with ${lack}`);
   }
 
-  /** Acknowledged: is it on the disks of W owners? */
+  /** Tracks an acknowledged write for invariant I13 if W owners have it on disk. */
   note(key: string, write: KnownWrite, w: number): void {
     const { layouts, ring } = this.#referee;
     if (!this.#isActive) return;
@@ -72,14 +72,14 @@ export class Transitions {
     if (isSure) this.#sure.push({ key, write, atMs: ring.time.nowMs });
   }
 
-  /** The table of a node says for the first time that this layout is read from. */
+  /** Checks invariant I13 when the first node switches its reads to `layout`. */
   isRead(layout: Layout): void {
     const before = this.#reading;
     this.#reading = layout;
     if (before === undefined) return;
     const { layouts, mark } = this.#referee;
     const sinceMs = layouts.adoptedAtMs(layout.version);
-    mark('another layout is read from');
+    mark('reads switched to a new layout');
     for (const { key, write, atMs } of this.#sure) {
       if (atMs >= sinceMs) continue;
       const old = layouts.ownersIn(before, key);
@@ -93,7 +93,7 @@ export class Transitions {
     const isGone = !ring.isPresent(node) || copies.doomed.has(node);
     if (isGone || copies.excused.has(write) || write.order <= ledger.flushedUpTo) return;
     if (copies.rowsWith(node, key, write).some((name) => !name.startsWith('h'))) return;
-    complain('I13', `n${node + 1} is read from, and lacks '${write.text}' of ${key}`);
+    complain('I13', `n${node + 1} serves reads but lacks '${write.text}' of ${key}`);
   }
 
   #lackOf({ tables, w }: Running, key: string, write: KnownWrite): string | undefined {
@@ -104,13 +104,13 @@ export class Transitions {
       const needed = Math.min(w, layout.n);
       const shares = this.#shares(key, write, { layout, hints: true });
       if (shares < needed) {
-        return `${shares} of ${needed} copies of ${key} by layout ${layout.version}`;
+        return `${shares} of ${needed} replicas of ${key} in layout ${layout.version}`;
       }
     }
     return undefined;
   }
 
-  /** How many owners' shares of a write are held, each by another node. */
+  /** Counts the owners for which a distinct node holds the write, optionally including hints. */
   #shares(
     key: string,
     write: KnownWrite,

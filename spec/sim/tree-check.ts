@@ -1,6 +1,6 @@
 /**
- * I19: the hash trees of a node say what lies on its disk. They are read from the file that a clean
- * stop leaves, and made anew from the rows of that disk.
+ * Checks that a node's Merkle trees match its stored records (invariant I19). The trees saved by a
+ * clean stop are compared with trees rebuilt from the rows on disk.
  */
 
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
@@ -20,7 +20,7 @@ import type { Referee } from './running.ts';
 const { hashes } = realSystem(silentLog);
 const { crc32 } = hashes;
 
-/** Stops the node. */
+/** Stops the node, which saves its Merkle trees, and verifies them. */
 export async function checkTrees({ ring, complain, mark }: Referee, node: number): Promise<void> {
   await ring.time.run(ring.stop(node));
   const { disk, host } = ring.at(node);
@@ -54,13 +54,13 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
     );
   }
   found.endCensus();
-  mark('hash trees checked');
+  mark('Merkle trees checked');
   if (!leavesOf(saved).equals(leavesOf(found))) {
-    complain('I19', `the hash trees of ${host} are not those of its records`);
+    complain('I19', `the Merkle trees of ${host} do not match its records`);
   }
 }
 
-/** Clients write to the first database only. */
+/** Returns the leaves for database 0, the only one that the clients write to. */
 function leavesOf({ leaves }: HashTrees): Buffer {
   const { buffer } = leaves.get(0) ?? new Int32Array(leafCount * 2);
   return Buffer.from(buffer);

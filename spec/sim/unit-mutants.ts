@@ -1,10 +1,10 @@
-/** Faults of transactions and scripts. */
+/** Mutants for transactions and scripts. */
 import type { Mutant } from './mutants.ts';
 
 export const unitMutants: readonly Mutant[] = [
   {
     name: 'U1',
-    why: 'a node stores a unit in two batches: a crash leaves half of it',
+    why: 'a transaction is stored in two batches, so a crash can leave half of it',
     only: 'transfers',
     edits: [
       {
@@ -35,7 +35,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U2',
-    why: 'keys that a transaction has borrowed are never given back',
+    why: 'a transaction never releases its leases',
     only: 'linear-healthy',
     edits: [
       {
@@ -47,7 +47,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U3',
-    why: 'a script that lacked a key has its effects twice: those of the first run are kept',
+    why: 'a speculative run of a script is committed, so its effects are applied twice',
     only: 'transfers',
     edits: [
       {
@@ -63,7 +63,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U5',
-    why: 'a key is lent while its first owner stores a write: the borrower replaces that',
+    why: 'a lease is granted while a write is still being stored, and the holder overwrites it',
     only: 'transfers',
     edits: [
       {
@@ -75,7 +75,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U4',
-    why: 'what a transaction asks of others waits behind requests that wait for the transaction',
+    why: 'lease requests are throttled behind requests that wait for the same transaction',
     only: 'transfers',
     edits: [
       {
@@ -90,7 +90,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U6',
-    why: 'a node that stops does not wait until others have its answers',
+    why: 'a stopping node does not wait for its peers to receive its replies',
     only: 'transfers',
     edits: [
       {
@@ -102,7 +102,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U7',
-    why: 'what was taken for a client that died with its node does not go back',
+    why: 'an element popped for a client whose node crashed is not requeued',
     only: 'queues',
     edits: [
       {
@@ -114,7 +114,7 @@ export const unitMutants: readonly Mutant[] = [
   },
   {
     name: 'U8',
-    why: 'a key comes to cover elements that are still there',
+    why: "a key's watermark advances past live elements",
     only: 'queues',
     edits: [
       {

@@ -1,11 +1,11 @@
-/** Units of work over a ring whose nodes come and go. */
+/** Transactions in a ring whose nodes fail and recover. */
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 60 }, (_, number) => `key${number}`);
 
-describe('a unit of work while an owner is away', () => {
-  it('is not disturbed by the hints that are kept for that one', async () => {
+describe('a transaction while one owner is down', () => {
+  it('writes all its keys correctly while hints accumulate for that owner', async () => {
     const ring = await new SimRing(81, { nodes: 3 }).found();
     ring.crash(2, 'process');
     await ring.time.advance(1500);
@@ -20,8 +20,8 @@ describe('a unit of work while an owner is away', () => {
   });
 });
 
-describe('a unit of work whose keys other nodes have lent', () => {
-  it('goes on with the next owner soon after one of those is cut off', async () => {
+describe('a transaction that holds leases from other nodes', () => {
+  it('continues with the next owner soon after a granting node is partitioned', async () => {
     const script = 'for _, key in ipairs(KEYS) do redis.call("INCR", key) end return 1';
     const some = keys.slice(0, 6);
     for (let afterMs = 1; afterMs <= 4; afterMs += 0.5) {
@@ -37,7 +37,7 @@ describe('a unit of work whose keys other nodes have lent', () => {
   });
 });
 
-describe('a unit of work on strings while two of their three owners are down', () => {
+describe('a transaction on strings while two of three owners are down', () => {
   let ring: SimRing;
   let left: number;
   let gone: readonly number[];
@@ -59,7 +59,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     await ring.time.advance(3000);
   });
 
-  it('overwrites keys and decides on those that a hint knows, as single commands do', async () => {
+  it('overwrites keys and updates hinted keys with a sloppy quorum, like single commands', async () => {
     expect(await exec('SET {k}a 1', 'EXPIRE {k}a 900', 'SET {k}old 2')).to.eql(['+OK', 1, '+OK']);
     expect(await exec('WATCH {k}a', 'INCR {k}a', 'MSET {k}b 7')).to.eql([2, '+OK']);
     expect(await ring.run(left, 'COPY', '{k}a', '{k}c', 'REPLACE')).to.equal(1);
@@ -67,7 +67,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     expect(await ring.run(left, 'EVAL', "return redis.call('INCR', KEYS[1])", 1, '{k}c')).to.eql(3);
   });
 
-  it('is kept by the nodes that stand in, if the last owner never comes back', async () => {
+  it('survives on fallback nodes if the last owner fails permanently', async () => {
     expect(await exec('SET {k}a 1', 'SET {k}old 2')).to.eql(['+OK', '+OK']);
     ring.crash(left, 'power');
     await ring.time.run(Promise.all(gone.map((index) => ring.start(index))));
@@ -75,7 +75,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     expect(await ring.run(gone[0] ?? 0, 'MGET', '{k}a', '{k}old')).to.eql(['1', '2']);
   });
 
-  it('is refused if it decides on two keys: owners that come back could undo a half', async () => {
+  it('is refused if it reads and writes two keys, since returning owners could undo half of it', async () => {
     await ring.run(left, 'MSET', '{k}ann', 5, '{k}bob', 5);
     expect(await exec('DECR {k}ann', 'INCR {k}bob')).to.match(/^-UNAVAILABLE/);
     const swap = ['WATCH {k}ann {k}bob', 'MSET {k}ann 4 {k}bob 6'];
@@ -83,7 +83,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     expect(await ring.run(left, 'MGET', '{k}ann', '{k}bob')).to.eql(['5', '5']);
   });
 
-  /** A key that has enough owners, and on which the same node decides. */
+  /** Finds a key with the same coordinator that still has a quorum of owners. */
   const soundKey = async (): Promise<string> => {
     for (let at = 0; ; at += 1) {
       const names = (await ring.run(left, 'DYN.RING', 'OWNERS', `k${at}`)) as readonly string[];
@@ -92,14 +92,14 @@ describe('a unit of work on strings while two of their three owners are down', (
     }
   };
 
-  it('is refused, too, if the first of two keys has its owners', async () => {
+  it('is refused if it updates two keys and only the first has a quorum of owners', async () => {
     const sound = await soundKey();
     await ring.run(left, 'SET', '{k}bob', 5);
     expect(await exec(`DECR ${sound}`, 'INCR {k}bob')).to.match(/^-UNAVAILABLE/);
     expect(await ring.run(left, 'MGET', sound, '{k}bob')).to.eql([null, '5']);
   });
 
-  it('fails no unit on another key that has waited with it', async () => {
+  it('does not fail transactions on healthy keys that were queued with it', async () => {
     const sound = await soundKey();
     const answers = keys.map((_, at) => {
       const connection = ring.connect(left);
@@ -113,7 +113,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     }
   });
 
-  it('is not refused for what other clients send beside it', async () => {
+  it('is not refused because a concurrent transaction lacks a quorum', async () => {
     const answers = keys.map((key, at) => {
       const connection = ring.connect(left);
       void connection.send('MULTI');
@@ -125,7 +125,7 @@ describe('a unit of work on strings while two of their three owners are down', (
     }
   });
 
-  it('is refused as a whole if it reads what one owner alone knows, or a collection', async () => {
+  it('is refused entirely if it uses a collection or reads a key without a read quorum', async () => {
     const needingOwners = [
       ['INCR {k}cold'],
       ['GET {k}cold', 'SET {k}cold 2'],
@@ -144,8 +144,8 @@ describe('a unit of work on strings while two of their three owners are down', (
   });
 });
 
-describe('a transaction of which another node runs a part', () => {
-  it('is shown by MONITOR in its order, each command with its database', async () => {
+describe('a partly forwarded transaction', () => {
+  it('appears in MONITOR in command order, with the database of each command', async () => {
     const ring = await new SimRing(86, { nodes: 5 }).found();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'key')) as readonly string[];
     const node = ring.present.find((at) => !owners.includes(`n${at + 1}`)) ?? 0;

@@ -1,23 +1,23 @@
-/** Counters in a ring whose members are of two versions, while one of them changes to the other. */
+/** Mixed-version rings: counters during upgrades and downgrades, and capability checks. */
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/later.ts';
 import { releasedNode } from './released-program.ts';
 import type { Program } from './sim-machine.ts';
 import { SimRing } from './sim-ring.ts';
 
-type Version = 'first release' | 'this build';
+type Version = 'release 5394cea' | 'this build';
 type Versions = readonly [Version, Version, Version];
 
 const seeds = [1, 3];
 const clients = 8;
-/** Between two requests of a client. */
+/** Mean delay between a client's requests. */
 const thinkMs = 3;
 const keys = ['a', 'b', 'c', 'd'];
 
 class Counters {
   readonly #ring: SimRing;
   readonly #counted = new Map(keys.map((key) => [key, { least: 0, most: 0 }]));
-  /** By node: settles when its process ends. */
+  /** For each node, resolves when its process exits. */
   readonly #ends = [0, 1, 2].map(() => new Deferred<'-UNCERTAIN'>());
   #isOver = false;
   #playing = 0;
@@ -36,10 +36,10 @@ class Counters {
     await ring.time.run(ring.start(node));
   }
 
-  /** What is there, and was not told to any client, or the other way round. */
+  /** Stops the clients and describes each counter whose value contradicts their replies. */
   async mistakes(): Promise<readonly string[]> {
     this.#isOver = true;
-    await this.#ring.until(() => this.#playing === 0, 20_000, 'the clients have their answers');
+    await this.#ring.until(() => this.#playing === 0, 20_000, 'all clients have finished');
     await this.#ring.time.advance(1000);
     const found: string[] = [];
     for (const [key, { least, most }] of this.#counted) {
@@ -84,7 +84,7 @@ class Counters {
     return Array.isArray(answer) && answer[0] === '+OK' ? 'done' : 'refused';
   }
 
-  /** Sends requests on a connection of its own. */
+  /** Opens a session and returns a function that sends commands on it. */
   #asker(node: number): (...words: string[]) => Promise<unknown> {
     const session = this.#ring.session(node);
     const end = this.#ends[node];
@@ -101,7 +101,7 @@ class Counters {
   }
 }
 
-describe('a ring of two versions counts whatever it has acknowledged', () => {
+describe('a mixed-version ring', () => {
   let released: Program | undefined;
 
   before(async function () {
@@ -109,15 +109,15 @@ describe('a ring of two versions counts whatever it has acknowledged', () => {
     if (released === undefined) this.skip();
   });
 
-  const old = 'first release';
+  const old = 'release 5394cea';
   const current = 'this build';
   const changes: readonly (readonly [string, Versions, number])[] = [
     ['the first member is upgraded', [old, old, old], 0],
     ['the last member is upgraded', [current, current, old], 2],
-    ['a member goes back to the first release', [current, current, current], 0],
+    ['a member is downgraded to release 5394cea', [current, current, current], 0],
   ];
   for (const [what, versions, index] of changes) {
-    it(`while ${what}`, async () => {
+    it(`keeps every acknowledged increment while ${what}`, async () => {
       for (const seed of seeds) {
         const now: Version[] = [...versions];
         const ring = new SimRing(seed, {
@@ -137,7 +137,7 @@ describe('a ring of two versions counts whatever it has acknowledged', () => {
   }
 });
 
-describe('a node of the first release', () => {
+describe('a node running release 5394cea', () => {
   for (const [write, members] of [
     ['SET', '3'],
     ['SADD', '2'],
@@ -156,8 +156,8 @@ describe('a node of the first release', () => {
   }
 });
 
-describe('a ring with a member of the first release', () => {
-  it('refuses at once what would be incomplete or done by half', async function () {
+describe('a ring with a member running release 5394cea', () => {
+  it('refuses commands that the older member cannot fully support', async function () {
     const released = await releasedNode();
     if (released === undefined) this.skip();
     const program = (at: number) => (at === 2 ? released : undefined);
@@ -176,7 +176,7 @@ describe('a ring with a member of the first release', () => {
 });
 
 describe('a node that others have joined', () => {
-  it('remembers what they can do, and serves collections when it starts without them', async () => {
+  it('persists peer capabilities, and serves collections after restarting without its peers', async () => {
     const directives = { partitions: '8', quorum: '3 1 1' };
     const ring = await new SimRing(4, { nodes: 1, machines: 2, directives }).found();
     await ring.time.run(ring.join(1, [0]));

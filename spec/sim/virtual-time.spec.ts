@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { VirtualTime } from './virtual-time.ts';
 
 describe('virtual time', () => {
-  it('runs events in the order of their instant, and of their making within one', async () => {
+  it('runs events in time order, and simultaneous events in scheduling order', async () => {
     const time = new VirtualTime(1);
     const timers = time.timers();
     const seen: string[] = [];
@@ -15,7 +15,7 @@ describe('virtual time', () => {
     expect(time.nowMs).to.equal(5);
   });
 
-  it('lets promises run dry before the next event', async () => {
+  it('drains the microtask queue before the next event', async () => {
     const time = new VirtualTime(1);
     const timers = time.timers();
     const seen: number[] = [];
@@ -29,7 +29,7 @@ describe('virtual time', () => {
     expect(seen).to.deep.equal([1, 2]);
   });
 
-  it('shuffles what happens at one instant, except the turns of one process', async () => {
+  it('shuffles simultaneous events but keeps the immediate callbacks of each process in order', async () => {
     const orders = new Set<string>();
     for (let seed = 0; seed < 20; seed += 1) {
       const time = new VirtualTime(seed, { shuffled: true });
@@ -44,14 +44,14 @@ describe('virtual time', () => {
     expect(orders.size).to.be.greaterThan(5);
   });
 
-  it('gives each name a stream that no other moves', () => {
+  it('provides an independent random stream for each name', () => {
     const [time, other] = [new VirtualTime(7), new VirtualTime(7)];
     other.stream('network').u48();
     expect(time.stream('disk').u48()).to.equal(other.stream('disk').u48());
     expect(time.stream('disk').u48()).to.not.equal(time.stream('network').u48());
   });
 
-  it('runs no event beyond the span, though a cancelled one lies before its end', async () => {
+  it('does not advance past the requested time when skipping a cancelled event', async () => {
     const time = new VirtualTime(1);
     let ran = false;
     time
@@ -65,7 +65,7 @@ describe('virtual time', () => {
     expect([ran, time.nowMs]).to.deep.equal([false, 5]);
   });
 
-  it('fails when nothing is left to happen and the work has not ended', async () => {
+  it('throws if the event queue empties before the awaited promise settles', async () => {
     const never = new Promise(() => undefined);
     const failure = await new VirtualTime(1).run(never).catch((error: unknown) => error);
     expect(String(failure)).to.match(/nothing is left to happen/);

@@ -1,7 +1,8 @@
 /**
- * Time and chance that a seed decides. Events run in the order of their instant; between two of
- * them all promises run dry. Node does that between two `setImmediate` callbacks, so each event runs
- * in one of its own; they are set by the batch, which makes 5 million turns a second instead of one.
+ * Deterministic time and randomness. Events run in time order, and the microtask queue is drained
+ * between them. Node.js drains it between `setImmediate` callbacks, so each event runs in its own
+ * callback. Scheduling the callbacks in batches gives 5 million ticks per second instead of 1
+ * million.
  */
 import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
 import { realSystem } from '../../lib/base/runtime/system.ts';
@@ -10,24 +11,26 @@ import { type Event, EventHeap } from './event-heap.ts';
 import { SeededRandom, stream } from './seeded-random.ts';
 
 export interface VirtualTimeOptions {
-  /** Events of one instant run in any order, instead of in that of their making. */
+  /** If true, simultaneous events run in random order instead of scheduling order. */
   readonly shuffled?: boolean;
 }
 
-/** How the timers of a process differ from those of the world. */
+/** How the timers of one process deviate from global simulated time. */
 export interface TimersOptions {
-  /** How an event gets into the process: at once, later (a pause), or never (it has died). */
+  /**
+   * Runs a due callback: immediately, later if the process is paused, or never if it has exited.
+   */
   readonly enter?: (run: () => void) => void;
-  /** Of its monotonic clock against the world's: 1 is exact. */
+  /** The rate of the process's monotonic clock relative to global time; 1 means no drift. */
   readonly speed?: number;
 }
 
-/** Turns that are set at once. */
+/** Number of `setImmediate` callbacks to schedule at a time. */
 const turnsABatch = 32;
 
 export class VirtualTime {
   readonly random: SeededRandom;
-  /** Events that ran so far. */
+  /** Number of events run so far. */
   eventsRun = 0;
   readonly #seed: number;
   readonly #ties: SeededRandom | undefined;
@@ -46,7 +49,7 @@ export class VirtualTime {
     return this.#nowMs;
   }
 
-  /** Of the world; clocks of nodes differ from it. */
+  /** The true wall-clock time, from which the clocks of nodes may deviate. */
   get wallMs(): number {
     return this.#wallOffsetMs + this.#nowMs;
   }
@@ -55,12 +58,12 @@ export class VirtualTime {
     return this.#events.pending;
   }
 
-  /** The same name gives the same sequence from its start. */
+  /** Returns a new random stream. The same name always yields the same sequence. */
   stream(name: string): SeededRandom {
     return stream(this.#seed, name);
   }
 
-  /** Timers that `alive` silences: those of one process. Without it they are the world's own. */
+  /** Returns timers that fire only while `alive` returns true, or always if it is omitted. */
   timers(alive?: () => boolean): Timers {
     if (alive === undefined) return this.timersOf({});
     return this.timersOf({
@@ -79,7 +82,7 @@ export class VirtualTime {
           event.cancelled = true;
         },
       };
-      // It may have been cancelled while it waited to enter.
+      // The timer may have been cancelled while its callback was queued for a paused process.
       const event = this.#at(atMs, () =>
         enter(() => {
           if (!timer.cancelled) run();
@@ -91,7 +94,7 @@ export class VirtualTime {
     const nextTurn = (): void => enter(() => turns.shift()?.());
     return {
       after: (delayMs, run) => at(this.#nowMs + Math.max(0, delayMs) / speed, run),
-      // Among themselves they keep their order, as setImmediate does.
+      // These callbacks run in FIFO order, as with `setImmediate`.
       soon: (run) => {
         turns.push(run);
         this.#at(this.#nowMs, nextTurn);
@@ -110,7 +113,7 @@ export class VirtualTime {
     };
   }
 
-  /** Everything a process is given; `alive` is asked before each of its timers runs. */
+  /** Returns the runtime services for one process. `alive` is checked before each timer fires. */
   system(alive?: () => boolean): System {
     const clock: Clock = {
       wallMs: () => this.#wallOffsetMs + Math.floor(this.#nowMs),
@@ -121,17 +124,17 @@ export class VirtualTime {
     return { clock, timers: this.timers(alive), random, log: silentLog, hashes };
   }
 
-  /** The wall clock jumps; durations don't notice. */
+  /** Steps the wall clock without affecting the monotonic clock. */
   stepWall(byMs: number): void {
     this.#wallOffsetMs += byMs;
   }
 
-  /** Now, in this order, before everything else of this instant. */
+  /** Schedules the callbacks in order, ahead of all other events at the current time. */
   runFirst(runs: readonly (() => void)[]): void {
     for (const run of runs) this.#push(this.#nowMs, -1, run);
   }
 
-  /** Runs events until `work` settles; fails if it never does. */
+  /** Runs events until `work` settles. Throws if the event queue empties first. */
   async run<T>(work: PromiseLike<T> | T): Promise<T> {
     let settled = false;
     const mark = (): void => {
@@ -146,7 +149,7 @@ export class VirtualTime {
     return work;
   }
 
-  /** Runs everything that happens within so many milliseconds. */
+  /** Runs all events that are due within `durationMs`. */
   async advance(durationMs: number): Promise<void> {
     const untilMs = this.#nowMs + durationMs;
     await this.#turns(() => {
@@ -158,7 +161,7 @@ export class VirtualTime {
     this.#nowMs = untilMs;
   }
 
-  /** Takes turns until `turn` says that it is over; promises run dry before each. */
+  /** Calls `tick` until it returns true, draining the microtask queue before each call. */
   #turns(turn: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       let over = false;
@@ -203,7 +206,7 @@ export class VirtualTime {
     return true;
   }
 
-  /** Cancelled ones leave without taking a turn. */
+  /** Returns the next event, discarding cancelled events without spending a tick on them. */
   #next(): Event | undefined {
     while (this.#events.first?.cancelled === true) this.#events.shift();
     return this.#events.first;
