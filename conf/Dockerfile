@@ -1,21 +1,21 @@
-# One node in a container. From the top of a clone:
+# Image for one Redynamo node. From the root of a clone:
 #
 #   docker build -f conf/Dockerfile -t redynamo .
 #   docker run -d -p 6379:6379 -v redynamo:/data redynamo --requirepass SECRET
 #
-# Arguments are those of the program: directives, or a configuration file that is mounted. Commands
-# for the images of Redis and Valkey do the same here: `redis-server ...`, `valkey-cli ping`.
+# Arguments are passed to the server: directives, or the path of a mounted configuration file.
+# Commands written for the Redis and Valkey images also work: `redis-server ...`, `valkey-cli ping`.
 
 ARG NODE_VERSION=24
 
 FROM node:${NODE_VERSION}-slim AS build
 WORKDIR /build
 COPY . .
-# npm ci builds the program as well.
+# npm ci also builds the server.
 RUN npm ci --no-audit --no-fund && npm prune --omit=dev
 
 FROM node:${NODE_VERSION}-slim
-# An allocator that gives memory back to the system, and redis-cli.
+# jemalloc returns freed memory to the operating system. redis-tools provides redis-cli.
 RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 redis-tools \
   && rm -rf /var/lib/apt/lists/*
 ENV LD_PRELOAD=libjemalloc.so.2
@@ -28,11 +28,11 @@ RUN cd /usr/local/bin && ln -s /usr/bin/redis-cli valkey-cli \
   && for name in redynamo redis-server valkey-server; do ln -s /app/dist/main.js "$name"; done
 RUN install --directory --owner=node --group=node --mode=0700 /data
 USER node
-# The default of dir, ./data, is the volume from here.
+# With / as the working directory, the default dir (./data) is the volume.
 WORKDIR /
 VOLUME /data
 
-# Clients, and other nodes.
+# Client port and peer port.
 EXPOSE 6379 16379
 # The server reports its readiness on this socket, whatever its ports, passwords and TLS settings.
 # /dev/shm is writable for any --user and with --read-only. Nodes that share it (--ipc, or one pod)

@@ -1,18 +1,18 @@
-# A ring of three nodes, each in a container with a volume of its own. Clients reach them on ports
-# 7001 to 7003 of this machine. With Docker Compose 2.23.1 or newer, from the top of a clone:
+# A three-node ring with one container and volume per node. Clients connect to ports 7001 to 7003
+# on the host. Requires Docker Compose 2.23.1 or newer. From the root of a clone:
 #
 #   export REDYNAMO_PASSWORD=... REDYNAMO_PEER_SECRET=...
 #   docker compose -f conf/compose.yaml up --build --detach --wait
 #
-# It shows how a ring is put together. Nodes that are to outlive a machine belong on several.
+# This is an example. To survive the loss of a machine, run the nodes on separate machines.
 
 name: redynamo
 
 configs:
   ring.conf:
     content: |
-      requirepass "${REDYNAMO_PASSWORD:?is what clients have to know}"
-      peer-secret "${REDYNAMO_PEER_SECRET:?is what nodes prove to each other}"
+      requirepass "${REDYNAMO_PASSWORD:?must be set to the client password}"
+      peer-secret "${REDYNAMO_PEER_SECRET:?must be set to a secret shared by the nodes}"
       seeds n1:16379,n2:16379,n3:16379
 
 x-node: &node
@@ -22,13 +22,13 @@ x-node: &node
     dockerfile: conf/Dockerfile
   configs: [ring.conf]
   restart: unless-stopped
-  # A clean stop takes up to 9 s.
+  # A clean shutdown takes up to 9 s.
   stop_grace_period: 10s
 
 services:
   n1:
     <<: *node
-    # One of them founds the ring. Later starts find it on the disk.
+    # This node creates the ring on its first start. Later starts read the membership from disk.
     command: [/ring.conf, --node-name, n1, --announce-host, n1, --bootstrap, "yes"]
     ports: ["7001:6379"]
     volumes: ["n1:/data"]

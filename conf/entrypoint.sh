@@ -1,7 +1,9 @@
 #!/bin/sh
-# Begins the container as the images of Redis and Valkey do, so that what a compose file says to
-# them holds: directives, a configuration file, or a command like `redis-server /redis.conf`. There
-# `dir ./` in that file is the volume /data; here a file without `dir` means the same.
+# Accepts the same arguments as the Redis and Valkey images, so that existing Compose files work:
+# directives, a configuration file, or a command such as `redis-server /redis.conf`.
+#
+# In those images, `dir ./` means the /data volume, so change to /data if the file has that line.
+# Otherwise stay in /, where the default dir (./data) is also the volume.
 for word in "$@"; do
   case $word in
   /*.conf)
