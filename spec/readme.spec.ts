@@ -1,8 +1,10 @@
 import { accessSync, constants, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
+import { RawClient } from './support/raw-client.ts';
 import { sections, withSection } from './support/readme-tables.ts';
 import { root } from './support/root.ts';
+import { useServer } from './support/server-process.ts';
 
 const read = (page: string): string => readFileSync(join(root, page), 'utf8');
 const manifest = JSON.parse(read('package.json')) as {
@@ -22,7 +24,7 @@ const pages = [
   ...manual.map((name) => `docs/${name}`),
 ];
 
-/** Names of the headings of a page as GitHub makes them into anchors. */
+/** Returns the anchors that GitHub generates for the headings of a page. */
 function anchors(page: string): string[] {
   return [...read(page).matchAll(/^#+ (.*)$/gm)].map((match) =>
     (match[1] ?? '')
@@ -34,7 +36,7 @@ function anchors(page: string): string[] {
 
 describe('README and docs', () => {
   for (const section of sections) {
-    it(`${section.page} has the ${section.name} as generated (npm run readme)`, () => {
+    it(`${section.page} has an up-to-date ${section.name} section (npm run readme)`, () => {
       const text = read(section.page);
       expect(text).to.equal(withSection(text, section));
     });
@@ -54,7 +56,7 @@ describe('README and docs', () => {
     }
   });
 
-  it('every link leads to a file and a heading that exist', () => {
+  it('every relative link points to an existing file and heading', () => {
     for (const page of pages) {
       for (const [, to = ''] of read(page).matchAll(/\]\(([^)\s]+)\)/g)) {
         if (to.includes('://')) continue;
@@ -66,14 +68,14 @@ describe('README and docs', () => {
     }
   });
 
-  it('spec/README.md has a line for each helper of support/ and sim/', () => {
+  it('spec/README.md lists every helper in support/ and sim/', () => {
     const index = read('spec/README.md');
     const helpers = ['support', 'sim'].flatMap((folder) => readdirSync(join(root, 'spec', folder)));
     const missing = helpers.filter((name) => /^[\w-]+\.ts$/.test(name) && !index.includes(name));
     expect(missing).to.deep.equal([]);
   });
 
-  it('every rule that a comment names is in docs/internals/invariants.md', () => {
+  it('every invariant cited in a comment is defined in docs/internals/invariants.md', () => {
     const rules = [...read('docs/internals/invariants.md').matchAll(/^### (.*)$/gm)].map((match) =>
       (match[1] ?? '').toLowerCase(),
     );
@@ -92,11 +94,11 @@ describe('README and docs', () => {
     for (const rule of new Set(cited)) expect(rules).to.include(rule);
   });
 
-  it('docs/internals/architecture.md gives the purpose of every folder of lib', () => {
+  it('docs/internals/architecture.md describes every top-level folder of lib', () => {
     const text = read('docs/internals/architecture.md');
     for (const entry of readdirSync(join(root, 'lib'), { withFileTypes: true })) {
       if (entry.isDirectory())
-        expect(text).to.match(new RegExp(`^\\| \\d+ \\| \`${entry.name}/\``, 'm'));
+        expect(text).to.match(new RegExp(`^\\| (\\d+ \\| )?\`${entry.name}/\``, 'm'));
     }
   });
 
@@ -107,7 +109,7 @@ describe('README and docs', () => {
     }
   });
 
-  it('the pages name only scripts that exist', () => {
+  it('every npm script mentioned in the documentation exists', () => {
     const named = pages.flatMap((page) =>
       [...read(page).matchAll(/npm run ([a-z:]+)/g)].map((match) => match[1] ?? ''),
     );
@@ -115,15 +117,45 @@ describe('README and docs', () => {
     for (const name of named) expect(Object.keys(manifest.scripts)).to.include(name);
   });
 
-  // In a clone npx would build the program anew, under the nodes that run.
-  it('no page installs the package by its name, which no registry has', () => {
+  it('no page installs the package by name, because it is not published to a registry', () => {
     for (const page of [...pages, 'conf/redynamo.service', 'conf/Dockerfile']) {
       expect(read(page), page).to.not.match(/npm (i|install|exec) ([^`\n]* )?redynamo\b/);
     }
   });
 
-  it('README names the program that every build leaves ready to run', () => {
+  // Running npx in a clone would rebuild the program while other nodes are using it.
+  it('README starts a node from the built entry point, which is executable', () => {
     expect(read('README.md')).to.include(`\`node ${manifest.bin.redynamo} --port`);
     accessSync(join(root, manifest.bin.redynamo), constants.X_OK);
+  });
+});
+
+describe('the INFO reference', () => {
+  const server = useServer();
+
+  /** Splits `text` at each `heading` and returns its fields as `section.field`. */
+  function listFields(text: string, heading: RegExp, field: RegExp): string[] {
+    return text.split(heading).flatMap((section) => {
+      const [title] = section.split(/\s/, 1);
+      return [...section.matchAll(field)].map(([, name]) => `${title}.${name}`);
+    });
+  }
+
+  it('documents exactly the fields that each INFO section returns', async () => {
+    const client = await RawClient.connect(server().port);
+    // The keyspace and errorstats sections are empty until there is a key and an error.
+    await client.command('SET', 'key', 'text');
+    await client.command('INCR', 'key');
+    const info = String(await client.command('INFO', 'everything'))
+      .replaceAll(/^(cmdstat|latency_percentiles_usec)_[^:]+/gm, '$1_<command>')
+      .replaceAll(/^errorstat_[^:]+/gm, 'errorstat_<prefix>')
+      .replaceAll(/^db\d+/gm, 'db<number>');
+    await client.close();
+
+    const returned = new Set(listFields(info, /^# /m, /^(\S+?):/gm));
+    const nameInFirstColumn = /(?<=^\| [^|\n]*)`([\w<>]+)`/gm;
+    const documented = listFields(read('docs/reference/info.md'), /^## /m, nameInFirstColumn);
+    expect(documented).to.include('Dynamo.serving');
+    expect(documented).to.have.members([...returned]);
   });
 });

@@ -1,4 +1,4 @@
-/** The measured figures in README and docs/, taken from the reports in bench/results. */
+/** Generates the measured figures in the README and the manual from bench/results. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './root.ts';
@@ -6,7 +6,7 @@ import { root } from './root.ts';
 interface Report {
   readonly lines: readonly string[];
   readonly titles: readonly string[];
-  /** The table below its titles. */
+  /** The table's data rows, without the header. */
   readonly rows: readonly (readonly string[])[];
 }
 
@@ -25,7 +25,7 @@ function readReport(name: string): Report {
   return { lines, titles, rows };
 }
 
-function tableOf(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+function formatTable(titles: readonly string[], rows: readonly (readonly string[])[]): string {
   return [titles, titles.map(() => '---'), ...rows]
     .map((cells) => `| ${cells.join(' | ')} |`)
     .join('\n');
@@ -33,55 +33,70 @@ function tableOf(titles: readonly string[], rows: readonly (readonly string[])[]
 
 const faultColumns = ['fault', 'what happens', 'outage ms', 'healed s'];
 
-/** Some columns of the table that `npm run faults -- --report` has written, and its last line. */
+/** Selects the main columns and the summary line from the `npm run faults -- --report` output. */
 export function faultSection(): string {
   const { lines, titles, rows } = readReport('faults.md');
-  const places = faultColumns.map((title) => titles.indexOf(title));
-  const table = tableOf(
-    faultColumns,
-    rows.map((cells) => places.map((at) => cells[at] ?? '')),
+  const indexes = faultColumns.map((title) => titles.indexOf(title));
+  const table = formatTable(
+    ['Fault', 'Description', 'Outage (ms)', 'Recovery (s)'],
+    rows.map((cells) => indexes.map((at) => cells[at] ?? '')),
   );
-  return `${table.replaceAll('(faults/', '(../bench/results/faults/')}\n\n${lines.at(-1)}`;
+  return `${table.replaceAll('(faults/', '(../../bench/results/faults/')}\n\n${lines.at(-1)}`;
 }
 
-/** Of what `npm run months -- --report` has written: before, the first and last month, at rest. */
+/**
+ * Selects four rows from the `npm run months -- --report` output: the initial state, the first and
+ * last months, and the final idle state.
+ */
 export function monthsSection(): string {
   const { titles, rows } = readReport('months.md');
   const last = rows.findLastIndex(([when = '']) => when.startsWith('after month'));
-  return tableOf(titles, [...rows.slice(0, 2), ...rows.slice(last, last + 1), ...rows.slice(-1)]);
+  return formatTable(titles, [
+    ...rows.slice(0, 2),
+    ...rows.slice(last, last + 1),
+    ...rows.slice(-1),
+  ]);
 }
 
-const cases = [
-  ['SET 100 B P=1', 'SET, one at a time'],
-  ['SET 100 B P=16', 'SET, 16 at once'],
-  ['GET 100 B P=1', 'GET, one at a time'],
-  ['GET 100 B P=16', 'GET, 16 at once'],
+const workloads = [
+  ['SET 100 B P=1', 'SET'],
+  ['SET 100 B P=16', 'SET, pipeline of 16'],
+  ['GET 100 B P=1', 'GET'],
+  ['GET 100 B P=16', 'GET, pipeline of 16'],
 ] as const;
 const servers = [
-  ['node', 'one node'],
-  ['ring', 'three nodes, N=3, R=W=2'],
-  ['redis-aof', 'redis-server, `appendonly yes`'],
+  ['node', 'One node'],
+  ['ring', 'Three nodes'],
+  ['redis', 'Redis'],
+  ['redis-aof', 'Redis, `appendonly yes`'],
 ] as const;
 
-/** Requests a second over those of redis-server, from `npm run bench -- --report`. */
-function ratios(server: string): readonly string[] {
+/** Returns one cell of the report that `npm run bench -- --report` writes. */
+function readMeasurement(workload: string, server: string, column: string): string {
   const { titles, rows } = readReport('comparison.md');
-  const at = titles.indexOf('x ops/s');
-  return cases.map(([name]) => {
-    const row = rows.find((cells) => cells[0] === name && cells[1] === server);
-    if (row?.[at] === undefined) throw new Error(`comparison.md lacks ${name} of ${server}`);
-    return row[at];
-  });
+  const row = rows.find((cells) => cells[0] === workload && cells[1] === server);
+  const cell = row?.[titles.indexOf(column)];
+  if (cell === undefined) {
+    throw new Error(`comparison.md has no ${column} for ${workload} on ${server}`);
+  }
+  return cell;
 }
 
 export function speedSection(): string {
-  return tableOf(
-    ['', ...cases.map(([, title]) => title)],
-    servers.map(([server, title]) => [title, ...ratios(server)]),
+  const columns = ['ops/s', 'x ops/s', 'p50 ms', 'p99 ms'];
+  return formatTable(
+    ['Workload', 'Server', 'Requests/s', 'Ratio to Redis', 'p50 (ms)', 'p99 (ms)'],
+    workloads.flatMap(([workload, workloadTitle]) =>
+      servers.map(([server, serverTitle]) => [
+        workloadTitle,
+        serverTitle,
+        ...columns.map((column) => readMeasurement(workload, server, column)),
+      ]),
+    ),
   );
 }
 
-/** One node over Redis, from `npm run bench -- --commands --report`. */
+/** Single-node throughput relative to Redis, from `npm run bench -- --commands --report`. */
 export function commandSpeedSection(): string {
   const { titles, rows } = readReport('commands.md');
   const ratioOf = (title: string): string => {
@@ -89,20 +104,20 @@ export function commandSpeedSection(): string {
     return row?.[titles.indexOf('x ops/s')] ?? '';
   };
   const names = new Set(rows.map(([name = '']) => name.replace(/ P=\d+$/, '')));
-  // It is there for the ring; that of one node stands in `speedSection`.
+  // SET is only a baseline for the ring results. `speedSection` reports it for a single node.
   names.delete('SET');
-  return tableOf(
-    ['', 'one at a time', '16 at once'],
+  return formatTable(
+    ['Workload', 'No pipelining', 'Pipeline of 16'],
     [...names].map((name) => [name, ratioOf(`${name} P=1`), ratioOf(`${name} P=16`)]),
   );
 }
 
 export function headlineSection(): string {
   const faults = readReport('faults.md').lines.at(-1) ?? '';
-  const [oneSet, , oneGet] = ratios('node');
-  const [ringSet, , ringGet] = ratios('ring');
+  const percent = (command: string, server: string): string =>
+    `${Math.round(100 * Number(readMeasurement(`${command} 100 B P=1`, server, 'x ops/s')))}%`;
   return [
-    `- **Faults** on five real processes (killed, cut off, power lost, disks damaged, clocks wrong): ${faults} ([Reliability](docs/internals/testing.md)).`,
-    `- **Speed**: on the same two cores one node takes ${oneSet} of the \`SET\`s and ${oneGet} of the \`GET\`s of redis-server without persistence, three nodes together ${ringSet} and ${ringGet} ([Performance](docs/reference/benchmarks.md)).`,
+    `- **Fault tests** subject five server processes to crashes, network partitions, power loss, disk corruption and clock skew. [Results](docs/internals/testing.md) of ${faults}.`,
+    `- **Throughput** of one node, without pipelining, is ${percent('SET', 'node')} of non-persistent Redis for \`SET\` and ${percent('GET', 'node')} for \`GET\`. Three nodes that share the same two cores reach ${percent('SET', 'ring')} and ${percent('GET', 'ring')} ([benchmarks](docs/reference/benchmarks.md)).`,
   ].join('\n');
 }

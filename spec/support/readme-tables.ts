@@ -1,4 +1,4 @@
-/** The parts of docs/ that are printed from tables; `npm run readme` puts them in place. */
+/** Generates sections of the manual from the code. `npm run readme` writes them to the pages. */
 import type { Command } from '../../lib/commands/core/command.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import type { CommandGroup } from '../../lib/commands/metadata/command-metadata.ts';
@@ -12,8 +12,9 @@ import {
   monthsSection,
   speedSection,
 } from './measured-tables.ts';
+import { metricsSection } from './metrics-reference.ts';
 
-/** In the order of the page; the type makes sure that no group is left out. */
+/** Command group titles in page order. The type ensures that every group has one. */
 const titles: Readonly<Record<Exclude<CommandGroup, 'dynamo'>, string>> = {
   string: 'Strings',
   bitmap: 'Bitmaps',
@@ -33,7 +34,7 @@ const titles: Readonly<Record<Exclude<CommandGroup, 'dynamo'>, string>> = {
   cluster: 'Cluster',
 };
 
-function namesIn({ name, subcommands = [] }: Command): string {
+function formatCommandNames({ name, subcommands = [] }: Command): string {
   const words = subcommands.filter((row) => row.name !== 'help').map((row) => row.name);
   return `\`${[name, words.join(' | ')].join(' ').trim().toUpperCase()}\``;
 }
@@ -42,7 +43,7 @@ function commandSection(): string {
   return Object.entries(titles)
     .map(([group, title]) => {
       const rows = commandTable.filter((row) => row.group === group);
-      return `**${title}**: ${rows.map(namesIn).join(' · ')}`;
+      return `**${title}**: ${rows.map(formatCommandNames).join(' · ')}`;
     })
     .join('\n\n');
 }
@@ -62,23 +63,26 @@ function dynamoSection(): string {
 }
 
 function errorSection(): string {
-  const rows = errorPrefixes.map(({ code, text, meaning, libraries }) => {
-    const words = libraries === undefined ? meaning : `${meaning} ${libraries}`;
-    return `| \`-${code} ${text}\` | ${words} |`;
-  });
-  return `| error | meaning |\n| --- | --- |\n${rows.join('\n')}`;
+  return errorPrefixes
+    .flatMap(({ code, text, meaning, libraries }) => [
+      `## ${code}`,
+      ...(text === '...' ? [] : [`Example: \`-${code} ${text}\``]),
+      meaning,
+      ...(libraries === undefined ? [] : [libraries]),
+    ])
+    .join('\n\n');
 }
 
-/** What stands above the directives from this one on. */
+/** Headings of the directive list, keyed by the first directive under each heading. */
 const directiveTitles: { readonly [first: string]: string } = {
   bind: 'Clients',
-  dir: 'Data, memory and log',
-  'proto-max-bulk-len': 'Limits and diagnosis',
-  'node-name': 'The ring',
+  dir: 'Data, memory and logging',
+  'proto-max-bulk-len': 'Limits and diagnostics',
+  'node-name': 'Ring and replication',
 };
 
-/** Sizes as a configuration has them: 1073741824 is 1gb. */
-function readable(value: string): string {
+/** Formats byte counts with configuration units, such as `1gb` for 1073741824. */
+function formatSizes(value: string): string {
   return value.replaceAll(/\d{7,}/g, (digits) => {
     const megabytes = Number(digits) / 2 ** 20;
     if (!Number.isInteger(megabytes)) return digits;
@@ -90,7 +94,7 @@ function directiveSection(): string {
   return directives
     .map(({ name, default: value, summary, mutable }) => {
       const notes = [
-        value === '' ? 'empty' : `\`${readable(value)}\``,
+        value === '' ? 'empty' : `\`${formatSizes(value)}\``,
         ...(mutable ? ['CONFIG SET'] : []),
       ];
       const title = directiveTitles[name];
@@ -101,45 +105,47 @@ function directiveSection(): string {
     .trim();
 }
 
-/** What a redis.conf promises, and is not kept: those with the same answer in one row. */
+/** Lists the rejected Redis directives. Directives with the same advice share a row. */
 function redisDirectiveSection(): string {
   const names = new Map<string, string[]>();
   for (const { name, aliases = [], instead } of unkeptDirectives) {
     names.set(instead, [...(names.get(instead) ?? []), ...[name, ...aliases]]);
   }
   const rows = [...names].map(
-    ([instead, of]) => `| ${of.map((name) => `\`${name}\``).join(', ')} | ${instead} |`,
+    ([instead, group]) => `| ${group.map((name) => `\`${name}\``).join(', ')} | ${instead} |`,
   );
-  return `| directive | instead |\n| --- | --- |\n${rows.join('\n')}`;
+  return `| Directive | Reason or alternative |\n| --- | --- |\n${rows.join('\n')}`;
 }
 
 interface Section {
   readonly name: string;
   readonly page: string;
-  readonly make: () => string;
+  readonly generate: () => string;
 }
 
 export const sections: readonly Section[] = [
-  { name: 'errors', page: 'docs/reference/errors.md', make: errorSection },
-  { name: 'commands', page: 'docs/reference/commands.md', make: commandSection },
-  { name: 'dynamo', page: 'docs/reference/dyn-commands.md', make: dynamoSection },
-  { name: 'directives', page: 'docs/reference/configuration.md', make: directiveSection },
+  { name: 'errors', page: 'docs/reference/errors.md', generate: errorSection },
+  { name: 'commands', page: 'docs/reference/commands.md', generate: commandSection },
+  { name: 'dynamo', page: 'docs/reference/dyn-commands.md', generate: dynamoSection },
+  { name: 'directives', page: 'docs/reference/configuration.md', generate: directiveSection },
   {
     name: 'redis-directives',
     page: 'docs/reference/configuration.md',
-    make: redisDirectiveSection,
+    generate: redisDirectiveSection,
   },
-  { name: 'faults', page: 'docs/internals/testing.md', make: faultSection },
-  { name: 'months', page: 'docs/internals/testing.md', make: monthsSection },
-  { name: 'speed', page: 'docs/reference/benchmarks.md', make: speedSection },
-  { name: 'command-speed', page: 'docs/reference/benchmarks.md', make: commandSpeedSection },
-  { name: 'headline', page: 'README.md', make: headlineSection },
+  { name: 'metrics', page: 'docs/reference/metrics.md', generate: metricsSection },
+  { name: 'faults', page: 'docs/internals/testing.md', generate: faultSection },
+  { name: 'months', page: 'docs/internals/testing.md', generate: monthsSection },
+  { name: 'speed', page: 'docs/reference/benchmarks.md', generate: speedSection },
+  { name: 'command-speed', page: 'docs/reference/benchmarks.md', generate: commandSpeedSection },
+  { name: 'headline', page: 'README.md', generate: headlineSection },
 ];
 
-/** The page `text` with the generated section between its two markers replaced. */
-export function withSection(text: string, { name, page, make }: Section): string {
+/** Returns `text` with the content between the section's two markers regenerated. */
+export function withSection(text: string, { name, page, generate }: Section): string {
   const [head, tail] = [`<!-- ${name} -->\n`, `<!-- /${name} -->`];
   const [from, to] = [text.indexOf(head) + head.length, text.indexOf(tail)];
-  if (from < head.length || to < from) throw new Error(`${page} has no place for the ${name}`);
-  return `${text.slice(0, from)}\n${make()}\n\n${text.slice(to)}`;
+  if (from < head.length || to < from)
+    throw new Error(`${page} has no markers for the ${name} section`);
+  return `${text.slice(0, from)}\n${generate()}\n\n${text.slice(to)}`;
 }

@@ -1,3 +1,4 @@
+/** `npm run readme`: regenerates the generated sections of the README and the manual. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sections, withSection } from './readme-tables.ts';
