@@ -94,6 +94,15 @@ for (const nodes of [1, 4]) {
       });
     }
 
+    it('invalidates keys that a client deletes under DYN.CONTEXT TRACK', async () => {
+      const reader = await connect(ring, 0);
+      const writer = await connect(ring, 0);
+      await writer.send('SET text v', 'HSET hash f v');
+      await reader.send(on, 'GET text', 'HGET hash f');
+      await writer.send('DYN.CONTEXT TRACK ON', 'MGET hash', 'DEL text', 'DEL hash');
+      expect(reader.invalidated()).to.have.members(['text', 'hash']);
+    });
+
     it('sends one invalidation for a key that changes before the script replies', async () => {
       for (const node of ring.present) {
         const { send, invalidated } = await connect(ring, node);

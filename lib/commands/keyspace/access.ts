@@ -89,7 +89,7 @@ export function readString(call: Call, key: Buffer): Later<Visible | undefined> 
 function readAny(call: Call, key: Buffer, borrows: boolean): Later<Visible | undefined> {
   const { contexts } = call.session;
   if (contexts === undefined) return lookUpAny(call, key, borrows);
-  return counted(call.statistics, trackedRead(call, key, contexts));
+  return orTellMiss(call, key, counted(call.statistics, trackedRead(call, key, contexts)));
 }
 
 /** Returns the read result unchanged, and publishes a `keymiss` event if the key is missing. */

@@ -11,7 +11,7 @@ import type { Update, Visible } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
 import { type Call, wallMsOf } from '../core/command.ts';
-import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
+import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import type { SeenContexts } from '../session/seen-contexts.ts';
 import { noteWrite, notify } from './key-notes.ts';
 
@@ -102,8 +102,21 @@ export function trackedRemove(
   return contexts.inOrder(() => {
     const context = contexts.recall(target);
     return context === undefined
-      ? after(trackedUpdate(call, target, deletion, contexts), shownBefore)
+      ? deleteWholeKey(call, target, deletion, contexts)
       : removeSeen(call, target, { deletion, context, contexts });
+  });
+}
+
+function deleteWholeKey(
+  call: Call,
+  target: Key,
+  deletion: Deletion,
+  contexts: SeenContexts,
+): Later<Visible | undefined> {
+  return after(trackedUpdate(call, target, deletion, contexts), (result) => {
+    const events = result.applied && call.notifier.isOn ? eventsOfUpdate(deletion, result) : [];
+    if (events.length > 0) notify(call, target.db, target.key, events);
+    return result.before;
   });
 }
 
@@ -142,7 +155,7 @@ function removeFrom(
   { deletion, context, contexts }: Removal,
 ): Later<Visible | undefined> {
   if (holdsCollection(record)) {
-    return after(trackedUpdate(call, target, deletion, contexts), shownBefore);
+    return deleteWholeKey(call, target, deletion, contexts);
   }
   const siblings = record.siblings.filter(({ dot }) => covered(context, dot));
   const shown = visible({ vv: context, siblings }, wallMsOf(call));
