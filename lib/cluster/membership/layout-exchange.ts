@@ -52,7 +52,7 @@ export class LayoutExchange {
   }
 
   get hasConflict(): boolean {
-    return this.#conflicts.size > 0;
+    return [...this.#conflicts].some((peer) => this.#topology.isKnown(peer));
   }
 
   /** Takes over the peer's layouts; settles once this node uses them. */

@@ -333,6 +333,14 @@ describe('a change of the ring', () => {
     expect(b.topology.isRemoved(c.id)).to.equal(true);
     expect(d.topology.isRemoved(a.id)).to.equal(true);
     expect([b.topology.isRemoved(a.id), d.topology.isRemoved(c.id)]).to.deep.equal([false, false]);
+    // Removing the conflicting member clears the flag.
+    for (const site of [a, b]) {
+      world.network.cut(site.host, d.host);
+      world.network.cut(d.host, site.host);
+    }
+    for (const site of [a, b]) await gossipedDown(d.id, site);
+    expect(await run(changesOf(b).remove('d', true))).to.equal('OK');
+    expect(b.membership?.exchange.hasConflict).to.equal(false);
   });
 });
 
