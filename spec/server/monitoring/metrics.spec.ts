@@ -20,7 +20,7 @@ import { httpGet, scrape } from './http-client.ts';
 const rulesFile = join(root, 'conf/alerts.yml');
 const certificate = (name: string): string => join(root, 'spec/support/certificates', name);
 /** `name type` of each metric that earlier releases exported. */
-const released = readFileSync(join(root, 'spec/monitoring/released-metrics.txt'), 'utf8')
+const released = readFileSync(join(root, 'spec/server/monitoring/released-metrics.txt'), 'utf8')
   .trim()
   .split('\n');
 
