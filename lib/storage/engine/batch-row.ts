@@ -1,13 +1,13 @@
 /**
- * The row that every batch carries: its number and what must be true of the whole map after it. A
- * batch that vanished leaves a hole in the numbers; a record that vanished, came back or changed
- * disagrees with the count and the XOR. It is written with the batch, atomically, so it costs no
- * extra write.
+ * Every write batch includes a batch row with its sequence number and the expected row count and
+ * XOR hash of the whole store. A lost batch leaves a gap in the sequence; a lost, resurrected or
+ * altered record no longer matches the count and hash. The row is committed atomically with its
+ * batch, so it costs no extra write.
  *
  *   number u48 | first u48 | count u48 | low i32 | high i32 | ceiling 7
- *   | tallies u16 | n x (index u16, value i48)
+ *   | counters u16 | n x (index u16, value i48)
  *
- * Invariant: the rows `first` to `number` are all there.
+ * Invariant: all batch rows from `first` to `number` exist.
  */
 import { assert } from '../../base/assert.ts';
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
@@ -16,28 +16,34 @@ import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
 import type { RowChange } from './storage.ts';
 
-/** LevelDB keeps at most two logs of 8 MB; batches of 128 bytes and more fill them with fewer. */
+/**
+ * Number of batch rows to retain. This covers LevelDB's logs (at most two of 8 MB), given batches
+ * of at least 128 bytes.
+ */
 export const batchRowsMax = 131072;
 
 export interface BatchRow {
   readonly number: number;
-  /** The oldest batch whose row must still be there. */
+  /** Number of the oldest batch whose batch row must still exist. */
   readonly first: number;
-  /** Number and XOR of all data and hint rows. */
+  /** Count and XOR hash (`low`, `high`) of all data and hint rows. */
   readonly count: number;
   readonly low: number;
   readonly high: number;
-  /** Synced ahead of use: every stamp of this batch and of those before it is below. */
+  /** Upper bound on the timestamps in this and all earlier batches. It is synced ahead of use. */
   readonly ceiling: Stamp;
   readonly tallies: ReadonlyMap<number, number>;
 }
 
 export interface Change extends RowChange {
-  /** For data and hints: the sealed row that this one replaces. Borrowed. */
+  /** For data and hint rows: the checksummed row being replaced, as a borrowed buffer. */
   readonly previous: Buffer | undefined;
 }
 
-/** Tallies are opaque counters (live keys of a database, ...), kept beside the sums. */
+/**
+ * An update to a persistent counter in the batch row, such as the number of live keys in a
+ * database. The store does not interpret counters.
+ */
 export type TallyChange =
   | { readonly index: number; readonly add: number }
   | { readonly index: number; readonly reset: true };
@@ -64,7 +70,7 @@ export function tally(tallies: Map<number, number>, change: TallyChange): void {
   else tallies.set(change.index, value);
 }
 
-/** `found` minus `expected`, to be included in later sums. */
+/** Returns `found` minus `expected`: the correction to apply to the running totals. */
 export function difference(found: Sums, expected: Sums): Sums {
   return {
     count: found.count - expected.count,
@@ -81,7 +87,10 @@ const fixedBytes = 3 * 6 + 2 * 4 + stampBytes + 2;
 const tallyBytes = 2 + 6;
 
 export function encodeBatchRow(key: Buffer, row: BatchRow, crc32: Crc32): Buffer {
-  assert(row.first >= 1 && row.first <= row.number, 'a batch row is within its own window');
+  assert(
+    row.first >= 1 && row.first <= row.number,
+    'the first retained batch must be between 1 and the current batch',
+  );
   const bytes = fixedBytes + row.tallies.size * tallyBytes;
   return sealRow(key, bytes, (target, offset) => writeBody(target, offset, row), crc32);
 }
@@ -100,12 +109,12 @@ function writeBody(target: Buffer, offset: number, row: BatchRow): void {
   }
 }
 
-/** undefined: the row is damaged. */
+/** Returns undefined if the row fails its checksum. */
 export function decodeBatchRow(key: Buffer, row: Buffer, crc32: Crc32): BatchRow | undefined {
   if (!isSound(key, row, crc32)) return undefined;
   const size = row.readUInt16BE(bodyStart + fixedBytes - 2);
   if (bodyEnd(row) !== bodyStart + fixedBytes + size * tallyBytes) {
-    throw new StoreError('format', 'a batch row of unknown length');
+    throw new StoreError('format', 'unexpected batch row length');
   }
   const tallies = new Map<number, number>();
   for (let at = bodyStart + fixedBytes; at < bodyEnd(row); at += tallyBytes) {

@@ -1,6 +1,6 @@
 /**
- * Reads rows of the map and checks each (rule: storage is not trusted). While the map is being
- * opened again, reads wait for it, but not for long.
+ * Reads rows from storage and verifies their checksums (rule: storage is not trusted). While
+ * storage is being reopened, reads wait with a timeout.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -12,15 +12,15 @@ import { isSound } from './row.ts';
 import type { Cursor, Range, Snapshot, Storage } from './storage.ts';
 
 export interface CheckedReadsPorts {
-  /** Whether a batch has failed, so that the map is opened again. */
+  /** True if a batch has failed and writes are blocked until storage is reopened. */
   isFenced(): boolean;
-  /** Whether that has happened since. */
+  /** True if storage has been reopened since the last failed batch. */
   isReopened(): boolean;
-  /** A corrupt row was found that no scan has counted. */
+  /** Called when a read finds a corrupt row that no scan has counted yet. */
   foundCorrupt(): void;
 }
 
-/** How long a read waits for the map to be reopened, which takes seconds on a full disk. */
+/** How long a read waits for storage to reopen. Reopening can take seconds on a full disk. */
 const readWaitMs = 5000;
 const loggedBytesMax = 256;
 
@@ -29,11 +29,14 @@ export class CheckedReads {
   readonly #storage: Storage;
   readonly #system: System;
   readonly #ports: CheckedReadsPorts;
-  /** While the map is being reopened: settles when it can be read again. */
+  /** Set while storage is being reopened. Resolves when reads can resume. */
   #reopening: Deferred<void> | undefined;
-  /** A read has waited for it in vain: others do not, so that other owners are asked in time. */
+  /**
+   * Set once a read has timed out waiting for the reopen. Later reads then fail immediately, which
+   * leaves time to ask other replicas.
+   */
   #isOverdue = false;
-  /** The key that the log has named last. */
+  /** The key most recently logged as corrupt. */
   #lastNamed = emptyBytes;
 
   constructor(storage: Storage, system: System, ports: CheckedReadsPorts) {
@@ -42,12 +45,12 @@ export class CheckedReads {
     this.#ports = ports;
   }
 
-  /** The map is about to be closed: reads wait until `goOn`. */
+  /** Blocks reads until `resume`. Call before closing storage. */
   wait(): void {
     this.#reopening ??= new Deferred();
   }
 
-  /** Waiting reads start again at once, so the map must be open. */
+  /** Retries the blocked reads immediately, so storage must already be open. */
   goOn(): void {
     const reopening = this.#reopening;
     this.#reopening = undefined;
@@ -55,7 +58,7 @@ export class CheckedReads {
     reopening?.settle();
   }
 
-  /** The sealed row. Throws, or fails later, with `corrupt`, `io` or `closed`. */
+  /** Returns the verified row. Throws or rejects with `corrupt`, `io` or `closed`. */
   get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
     if (this.#reopening !== undefined) return this.#getOnceReopened(key);
     let row: Later<Buffer | undefined>;
@@ -81,14 +84,16 @@ export class CheckedReads {
     return this.#storage.snapshot();
   }
 
-  /** Whether this sealed row is what was written under this key; counts it if not. */
+  /**
+   * Returns true if the row's checksum is valid for this key. Otherwise records the row as corrupt.
+   */
   sound(key: Buffer, row: Buffer): boolean {
     if (this.isSound(key, row)) return true;
     if (this.foundCorrupt(key)) this.#ports.foundCorrupt();
     return false;
   }
 
-  /** Counts this row and names it in the log; true if it was not known to be corrupt. */
+  /** Counts and logs a corrupt row. Returns true if the corruption was not already known. */
   foundCorrupt(key: Buffer): boolean {
     const isNew = this.corrupt.note(key);
     if (isNew) this.#tellOf(key);
@@ -99,16 +104,19 @@ export class CheckedReads {
     return isSound(key, row, this.#system.hashes.crc32);
   }
 
-  /** The key that the client knows, so that an operator can look at it or overwrite it. */
+  /**
+   * Logs the client-visible key of a corrupt row so that an operator can inspect or overwrite it.
+   */
   #tellOf(rowKey: Buffer): void {
     const { log } = this.#system;
     try {
       const { db, key, element } = parseDataKey(rowKey);
       const head = rowKey.subarray(0, rowKey.length - element.length);
-      // All parts of a key are found one after the other.
+      // The elements of a collection are found consecutively. Log the key only once.
       if (element.length > 0 && head.equals(this.#lastNamed)) return;
       this.#lastNamed = Buffer.from(head);
-      const message = element.length === 0 ? 'a key is corrupt' : 'parts of a key are corrupt';
+      const message =
+        element.length === 0 ? 'a key is corrupt' : 'a collection has corrupt elements';
       log.warning(message, { db, key: key.toString('utf8', 0, loggedBytesMax) });
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -148,12 +156,12 @@ export class CheckedReads {
       this.foundCorrupt(key);
       this.corrupt.wasRead(key, emptyBytes);
     }
-    // The read came upon a map that is about to be opened again.
+    // The read raced with storage being closed for a reopen.
     if (code === 'closed' && this.#ports.isFenced()) return this.#getOnceReopened(key);
     throw error;
   }
 }
 
 function beingReopened(): StoreError {
-  return new StoreError('io', 'it is being reopened');
+  return new StoreError('io', 'storage is being reopened');
 }

@@ -1,15 +1,17 @@
 /**
- * Small files that tell how the last process ended.
+ * Marker files that record how the previous process exited.
  *
- * The *marker* of a clean stop: written and synced last of all, removed and synced before the next
- * process serves clients. Only its presence lets an epoch live on (rule: actor lifetime), so a
- * doubtful marker counts as missing.
+ * The *clean shutdown marker* is the last thing written and synced at shutdown. The next process
+ * durably removes it before serving clients. An epoch may continue across a restart only if the
+ * marker is present (rule: actor lifetime), so a doubtful marker is treated as missing.
  *
- * The *watermark*: the last acknowledged batch, written behind the acknowledgements without a sync.
- * It survives a crash of the process, and is ahead of the log only if the log has lost its tail.
+ * The *watermark* holds the number of the last acknowledged batch. It is written after the
+ * acknowledgements, without fsync. It survives a process crash, and is ahead of the log only if the
+ * log has lost its tail.
  *
- * *Unread*: exists from an opening until everything has been read once. A process that dies in that
- * time may have been aborted by the engine, because of damage that the next start would meet too.
+ * The *unread* file exists from opening until the first full scan completes. A process that dies in
+ * that window may have been aborted by LevelDB because of corruption that the next start would hit
+ * too.
  */
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -26,8 +28,8 @@ export interface CleanStop {
 }
 
 /**
- * The file that is there as long as this node is its whole ring (cluster/membership/spare-identity.ts).
- * What the disk of any other node has lost, the other owners give back.
+ * Name of the file that exists only while this node is the sole member of its ring
+ * (cluster/membership/spare-identity.ts). Such a node cannot recover lost data from other replicas.
  */
 export const aloneName = 'identity';
 export const markerName = 'clean-stop';
@@ -54,12 +56,15 @@ export function writeMarker(files: SmallFiles, marker: CleanStop, crc32: Crc32):
 
 export interface Remains {
   readonly marker: CleanStop | undefined;
-  /** The last batch known to have been acknowledged; 0: nothing is known. */
+  /** Number of the last batch known to have been acknowledged, or 0 if unknown. */
   readonly acknowledged: number;
   readonly problems: readonly string[];
 }
 
-/** What the last process has left in these files. What is damaged counts as missing. */
+/**
+ * Reads the shutdown marker and watermark of the previous process. A corrupt file is reported and
+ * treated as missing.
+ */
 export async function readRemains(files: SmallFiles, crc32: Crc32): Promise<Remains> {
   const watermark = await readWatermark(files, crc32);
   const found = await readMarker(files, crc32);
@@ -69,12 +74,12 @@ export async function readRemains(files: SmallFiles, crc32: Crc32): Promise<Rema
     acknowledged: Math.max(watermark === 'damaged' ? 0 : watermark, marker?.lastBatch ?? 0),
     problems: [
       ...(watermark === 'damaged' ? ['the watermark is damaged'] : []),
-      ...(found === 'damaged' ? ['the marker of the clean stop is damaged'] : []),
+      ...(found === 'damaged' ? ['the clean shutdown marker is damaged'] : []),
     ],
   };
 }
 
-/** 'damaged': there is a marker, but it cannot be read. */
+/** Returns 'damaged' if the marker exists but is invalid. */
 async function readMarker(
   files: SmallFiles,
   crc32: Crc32,
@@ -90,12 +95,15 @@ async function readMarker(
   };
 }
 
-/** Durable when it returns. */
+/** Removes the marker and syncs the removal to disk. */
 export function removeMarker(files: SmallFiles): Promise<void> {
   return files.remove(markerName);
 }
 
-/** An empty file is what some file systems leave of an unsynced replacement after a power cut. */
+/**
+ * Treats an empty file as missing: some file systems leave one when power fails after an unsynced
+ * replacement.
+ */
 async function readWatermark(files: SmallFiles, crc32: Crc32): Promise<number | 'damaged'> {
   const bytes = await files.read(watermarkName);
   if (bytes === undefined || bytes.length === 0) return 0;
@@ -107,7 +115,10 @@ function isWhole(name: string, bytes: Buffer, bodyBytes: number, crc32: Crc32): 
   return isSound(Buffer.from(name), bytes, crc32) && bodyEnd(bytes) === bodyStart + bodyBytes;
 }
 
-/** Writes the watermark at most four times a second, one write at a time. */
+/**
+ * Persists the number of the last acknowledged batch, at most four times a second and one write at
+ * a time.
+ */
 export class Watermark {
   readonly #files: SmallFiles;
   readonly #system: System;
@@ -129,7 +140,7 @@ export class Watermark {
     if (this.#writing === undefined && this.#pause === undefined) this.#begin();
   }
 
-  /** Writes the watermark a last time; no write is under way afterwards. */
+  /** Writes the final watermark. No write is in flight once this resolves. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#pause?.cancel();
@@ -149,7 +160,7 @@ export class Watermark {
     });
   }
 
-  /** A failure only makes the file older than it could be. */
+  /** Failures are only logged, because a stale watermark is harmless. */
   async #write(acknowledged: number): Promise<void> {
     const bytes = sealRow(
       Buffer.from(watermarkName),

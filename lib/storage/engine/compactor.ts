@@ -14,7 +14,7 @@ import { pause, type System } from '../../base/runtime/ports.ts';
 import { slotRange } from './keys.ts';
 import type { Range, Storage } from './storage.ts';
 
-/** Less is not worth a pass, and does not count as activity. */
+/** Less garbage than this neither justifies a compaction pass nor counts as ongoing activity. */
 const garbageBytesMin = 256 * 1024;
 const busyBytesMin = 8 * 1024 * 1024;
 const busyShare = 1 / 8;
@@ -44,7 +44,7 @@ export class Compactor {
   readonly #options: CompactorOptions;
   /** Bytes of the rows deleted or replaced since the last pass began. */
   #garbageBytes = 0;
-  /** The part of the garbage that new rows have not made up for. */
+  /** Net shrinkage: the garbage bytes that have not been offset by new rows. */
   #shrunkBytes = 0;
   /** Both counters at the start of the current period of `restMs`. */
   #period = { startMs: 0, garbageBytes: 0, shrunkBytes: 0 };
@@ -62,7 +62,7 @@ export class Compactor {
     return this.#running !== undefined;
   }
 
-  /** Counts the bytes of rows that a batch has deleted or replaced, and of those it has written. */
+  /** Records how many bytes a batch deleted or replaced, and how many it wrote. */
   count(removedBytes: number, addedBytes: number): void {
     this.#garbageBytes += removedBytes;
     this.#shrunkBytes = Math.max(0, this.#shrunkBytes + removedBytes - addedBytes);
@@ -137,7 +137,10 @@ export class Compactor {
   }
 }
 
-/** The last piece includes the families after the records: the indexes by time, and hints. */
+/**
+ * Splits the key space into ranges to compact. The last range includes the key families after the
+ * records: the cleanup indexes and hints.
+ */
 function* piecesOf(sizeBytes: number): Generator<Range> {
   const slotsEach = Math.ceil(slots / (Math.ceil(sizeBytes / pieceBytes) || 1));
   for (let first = 0; first < slots; first += slotsEach) {

@@ -1,15 +1,17 @@
 /**
- * The rows known to be corrupt. Each is counted once. When one is replaced, the sums must forget
- * the old row, which its writer cannot decode. So the row is kept as it is on the disk, from the
- * read that precedes each change of a key. Rows found by a scan or a cursor are only counted,
- * because they may be gone by then.
+ * Tracks the rows known to be corrupt and counts each once. When a corrupt row is overwritten, it
+ * must be subtracted from the store's totals, but the writer cannot decode it. Its raw bytes are
+ * therefore saved from the read that precedes every update. Rows found by a scan or cursor are only
+ * counted, because they may be gone by the time of the write.
  */
 import { emptyBytes, mapKey } from '../../base/bytes.ts';
 import type { Change } from './batch-row.ts';
 
-/** If there are more, some are counted twice. */
+/** Maximum number of corrupt keys to remember. Beyond this, a row may be counted more than once. */
 const namesMax = 10_000;
-/** How many rows are kept for their replacement; the oldest are forgotten. */
+/**
+ * Maximum number of corrupt rows saved until they are overwritten. The oldest are evicted first.
+ */
 const rowsMax = 1000;
 
 export class CorruptRows {
@@ -27,7 +29,9 @@ export class CorruptRows {
     return isKept;
   }
 
-  /** Keeps the corrupt row that a read has found; empty if the engine itself cannot read it. */
+  /**
+   * Saves the raw bytes of a corrupt row. `row` is empty if the engine itself could not read it.
+   */
   wasRead(key: Buffer, row: Buffer): void {
     const name = mapKey(key);
     this.#rows.delete(name);
@@ -39,12 +43,12 @@ export class CorruptRows {
     }
   }
 
-  /** The row that the latest read has found. */
+  /** Returns the corrupt bytes last read for this key, or an empty buffer. */
   rowOf(key: Buffer): Buffer {
     return this.#rows.get(mapKey(key)) ?? emptyBytes;
   }
 
-  /** Adds to the changes the corrupt rows that they replace, as far as known. */
+  /** Fills in `previous` for changes that overwrite a saved corrupt row. */
   complete(changes: readonly Change[]): readonly Change[] {
     if (this.#rows.size === 0) return changes;
     return changes.map((change) => {

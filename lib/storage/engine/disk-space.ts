@@ -73,7 +73,10 @@ export class DiskSpace {
     return this.#sizeBytes ?? 0;
   }
 
-  /** Ends slightly above the reserve, so that the state does not flap. */
+  /**
+   * True if only the reserve is left. Clears slightly above the reserve so that the state does not
+   * flap.
+   */
   get isFull(): boolean {
     return this.#wasFull || this.freeBytes < this.reserveBytes;
   }
@@ -142,7 +145,7 @@ export class DiskSpace {
   async #measure(): Promise<void> {
     const options = this.#options;
     const { finishedBytes } = options.writes;
-    // The previous process may have been full.
+    // Apply the margin at startup too, because the disk may have been full before the restart.
     const margin = this.#wasFull || this.#sizeBytes === undefined ? 17 / 16 : 1;
     const freeBytes = await this.#readFreeBytes();
     // Far from the limit, the size is not worth listing the directory every second.

@@ -1,17 +1,18 @@
 /**
- * The keys of a collection's elements. Behind the data key of the collection (`head`) stands the
- * element: one byte for its kind, then its name. So the elements of a key are a range right behind
- * its head, and lie in the order of their names' bytes:
+ * Storage keys for collection elements. An element key is the collection's data key (`meta`),
+ * followed by a kind byte and the element name. A collection's elements therefore form a contiguous
+ * range directly after its metadata record, sorted bytewise by name:
  *
- *   head                  the record of the key itself
- *   head | 1 | 'colour'   a field of a hash
- *   head | 1 | 'size'
+ *   meta                  the metadata record
+ *   meta | 1 | 'colour'   a hash field
+ *   meta | 1 | 'size'
  *
- * Behind them are crates, which hold thousands of elements each (model/collections/crates.ts), with the
- * dot of their fill (storage/records/fills.ts) and a number:
+ * The elements are followed by chunks, which hold thousands of elements each
+ * (model/collections/crates.ts). A chunk is keyed by the dot of its base snapshot
+ * (storage/records/fills.ts) and an index:
  *
- *   head | 6 | dot | 0 u32
- *   head | 6 | dot | 1 u32
+ *   meta | 6 | dot | 0 u32
+ *   meta | 6 | dot | 1 u32
  */
 import { copyInto, copyText, emptyBytes, own, room, writeU32 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -20,7 +21,7 @@ import type { Dot } from '../../model/causal/version-vector.ts';
 import { behindPrefix, headBytesOf, justAbove } from './keys.ts';
 import type { Range } from './storage.ts';
 
-/** Part of the stored format: append only. */
+/** These codes are stored on disk. Add new ones, but never change existing ones. */
 export const elementKinds = {
   hash: 1,
   set: 2,
@@ -31,14 +32,14 @@ export const elementKinds = {
 
 export type ElementKind = keyof typeof elementKinds;
 
-/** Stands in the key of a crate where others have their kind. */
+/** The kind byte that marks a chunk key. */
 const crate = 6;
-/** At the end of its key. */
+/** Size of the index at the end of a chunk key. */
 export const crateNumberBytes = 4;
 
 export interface Element {
   readonly kind: ElementKind;
-  /** A view of the parsed bytes. */
+  /** Shares memory with the parsed key. */
   readonly name: Buffer;
 }
 
@@ -46,12 +47,12 @@ const kindNames = new Map(
   Object.entries(elementKinds).map(([name, byte]) => [byte as number, name as ElementKind]),
 );
 
-/** The kind with this code; undefined: there is none. */
+/** Returns the element kind for a stored code, or undefined if the code is unknown. */
 export function elementKindOf(code: number | undefined): ElementKind | undefined {
   return kindNames.get(code ?? 0);
 }
 
-/** `name`: its bytes, or what `mapKey` has made of them. */
+/** Builds an element's storage key. `name` is either raw bytes or a string from `mapKey`. */
 export function elementKey(head: Buffer, kind: ElementKind, name: Buffer | string): Buffer {
   const bytes = room(head.length + 1 + name.length);
   copyInto(bytes, 0, head);
@@ -73,12 +74,18 @@ export function fillOf(crateKey: Buffer, headBytes = headBytesOf(crateKey)): Dot
   return readDot(crateKey, headBytes + 1);
 }
 
-/** Whether this is no element but a crate; `headBytes`: where the key goes on behind its head. */
+/**
+ * True if the key belongs to a snapshot chunk rather than an element. `metaKeyBytes` is the length
+ * of the collection's key prefix.
+ */
 export function isCrate(elementKey: Buffer, headBytes = headBytesOf(elementKey)): boolean {
   return elementKey[headBytes] === crate;
 }
 
-/** The crates of a fill, or of all. */
+/**
+ * Returns the key range of one snapshot's chunks, or of all the collection's chunks if `snapshot`
+ * is omitted.
+ */
 export function crateRange(head: Buffer, fill?: Dot): Range {
   const from =
     fill === undefined
@@ -87,30 +94,30 @@ export function crateRange(head: Buffer, fill?: Dot): Range {
   return { from, to: behindPrefix(from) };
 }
 
-/** Whether a data key belongs to an element, and not to the key itself. */
+/** True if the data key addresses a collection element rather than a top-level key. */
 export function isElement(dataKey: Buffer): boolean {
   return headBytesOf(dataKey) < dataKey.length;
 }
 
-/** The data key of the collection that an element belongs to, as a view. */
+/** Returns the data key of the collection that contains the element, without copying. */
 export function headOf(elementKey: Buffer): Buffer {
   return elementKey.subarray(0, headBytesOf(elementKey));
 }
 
-/** Throws `corrupt` if the bytes are the key of no element. */
+/** Throws `corrupt` if the bytes are not an element key. */
 export function parseElement(elementKey: Buffer): Element {
   const at = headBytesOf(elementKey);
   const kind = elementKindOf(elementKey[at]);
   if (kind === undefined) {
-    throw new StoreError('corrupt', `no element: ${elementKey.toString('hex', 0, 64)}`);
+    throw new StoreError('corrupt', `invalid element key ${elementKey.toString('hex', 0, 64)}`);
   }
   return { kind, name: elementKey.subarray(at + 1) };
 }
 
 /**
- * The elements of a key: all, those of one kind, or those of one kind whose names are `from` or
- * above and below `to`. A cursor goes on behind the name `n` from `justAbove(n)`, or below it, in
- * reverse, with `to: n`.
+ * Returns the key range of a collection's elements, optionally limited to one kind and to names in
+ * [`from`, `to`). To resume a scan after name `n`, pass `keySuccessor(n)` as `from`; for a reverse
+ * scan, pass `n` as `to`.
  */
 export function elementRange(
   head: Buffer,

@@ -1,13 +1,14 @@
 /**
- * Recovers from a failed batch. LevelDB may have lost track of its own log then: what it
- * acknowledges from there on can vanish at the next start (400 of 1001 synced writes did, after a
- * disk was full for a while). Closing and opening it again loses nothing, but needs room.
+ * Recovers from a failed write batch. After a failure LevelDB may have lost track of its own log,
+ * and writes that it acknowledges can vanish at the next start (400 of 1001 synced writes did after
+ * a temporarily full disk). Reopening it loses nothing, but needs disk space.
  *
- *   the disk failed    the map is closed, opened and checked
- *   the disk is full   the same, once there is room. Until then the map stays open for reads.
- *                      What a failed compaction holds counts as room: an opening gives it back
+ *   I/O error   Storage is closed, reopened and verified.
+ *   disk full   The same, once there is space; until then storage stays open for reads.
+ *               The output of a failed compaction counts as free: reopening deletes it.
  *
- * If no space appears, the ballast is lent out so that data can be deleted (ballast.ts).
+ * If no space becomes available, the ballast file is released so that data can be deleted
+ * (ballast.ts).
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
@@ -19,9 +20,9 @@ const backOffMaxMs = 5000;
 
 export interface FenceOptions {
   readonly ballast: Ballast;
-  /** Closes the map, opens it and checks it; reads are possible when it returns. */
+  /** Closes, reopens and verifies storage. Reads work again once this resolves. */
   reopen(purpose: Purpose): Promise<void>;
-  /** How much room an opening for reads gives back. */
+  /** Returns the disk space that reopening for reads would free. */
   remainsBytes(): Promise<number>;
   /** Called when writes are possible again. */
   onReady(): void;
@@ -42,17 +43,20 @@ export class Fence {
     this.#options = options;
   }
 
-  /** If the disk is too full for the ballast at the start, the node serves without one. */
+  /** Creates the ballast file at startup. If the disk is too full, the node runs without one. */
   async makeFirstBallast(): Promise<void> {
     try {
       await this.#options.ballast.create();
     } catch (error) {
       const { message } = known(error);
-      this.#system.log.warning('no ballast file: a full disk may need help by hand', { message });
+      this.#system.log.warning(
+        'could not create the ballast file; a full disk may need manual recovery',
+        { message },
+      );
     }
   }
 
-  /** `error`: why no more writes are possible. */
+  /** Starts recovering from the given write error, unless recovery is already running. */
   begin({ code }: StoreError): void {
     this.#recovery ??= this.#recover(code === 'full').finally(() => {
       this.#recovery = undefined;
@@ -69,16 +73,16 @@ export class Fence {
   async #recover(isFull: boolean): Promise<void> {
     const { ballast, reopen, onReady } = this.#options;
     let roomBytes = isFull ? ballast.bytes : 0;
-    await this.#untilDone('no writes are possible yet', async () => {
+    await this.#untilDone('storage is not writable yet; retrying', async () => {
       const isFree = roomBytes === 0 || (await this.#findSpace(roomBytes));
       try {
         if (!isFree) await reopen('reads');
         await reopen('writes');
       } catch (error) {
         if (known(error).code !== 'full') throw error;
-        // What did not suffice is not tried again.
+        // That was not enough free space, so require more before the next attempt.
         roomBytes = Math.max(ballast.bytes, 2 * roomBytes);
-        await this.#untilDone('no reads are possible yet', async () => {
+        await this.#untilDone('storage is not readable yet; retrying', async () => {
           await ballast.remove();
           await reopen('reads');
         });
@@ -88,7 +92,10 @@ export class Fence {
     if (!this.#stopped) onReady();
   }
 
-  /** Like `#isFree`, but falls back on the ballast; at intervals, as reopening stalls reads. */
+  /**
+   * Like `#hasFreeSpace`, but falls back to releasing the ballast. The fallback is rate-limited
+   * because reopening stalls reads.
+   */
   async #findSpace(bytes: number): Promise<boolean> {
     try {
       return await this.#isFree(bytes);
@@ -102,8 +109,8 @@ export class Fence {
   }
 
   /**
-   * Whether so many bytes are free beside the ballast. False: an opening for reads makes them free.
-   * Throws `full` if neither is so.
+   * Returns true if `bytes` are free with the ballast in place, or false if reopening for reads
+   * would free them. Otherwise throws `full`.
    */
   async #isFree(bytes: number): Promise<boolean> {
     await this.#options.ballast.restore();

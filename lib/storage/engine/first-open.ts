@@ -1,6 +1,6 @@
 /**
- * Opens the map when a process starts, and compares it with what the last process has left beside
- * it. The marker of a clean stop is removed before anything is written, so it is believed once.
+ * Opens storage at startup and checks it against the previous process's shutdown marker and
+ * watermark. The marker is removed before anything is written, so it is trusted only once.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -12,21 +12,24 @@ import type { OpenNotes, Purpose, Storage } from './storage.ts';
 export interface OpenReport {
   readonly created: boolean;
   readonly lastBatch: number;
-  /** No stamp above this was ever given out. */
+  /** Upper bound on every timestamp that this node has issued. */
   readonly ceiling: Stamp;
-  /** How many acknowledged batches are missing; `verified` tells about single records. */
+  /**
+   * Number of acknowledged batches that are missing. `Store.verified` reports the loss of
+   * individual records.
+   */
   readonly lost: number;
   readonly problems: readonly string[];
-  /** Set if the last process stopped cleanly and the map is as it left it. */
+  /** Set if the previous process shut down cleanly and storage is unchanged since then. */
   readonly marker: CleanStop | undefined;
 }
 
 export interface FirstOpen {
   readonly report: OpenReport;
   readonly check: OpenCheck;
-  /** The problems of the report that the check does not know of. */
+  /** The entries of `report.problems` that did not come from `check`. */
   readonly damaged: readonly string[];
-  /** Why the map can only be read. */
+  /** Set if storage was opened read-only because the disk is full. */
   readonly full: StoreError | undefined;
 }
 
@@ -34,11 +37,11 @@ export interface FirstOpenPorts {
   /** See `StoreOptions`. */
   readonly salvages: boolean;
   open(purpose: Purpose): Promise<OpenNotes>;
-  /** Frees what was kept for a full disk. */
+  /** Frees the space reserved for recovering from a full disk. */
   makeRoom(): Promise<void>;
 }
 
-/** The map is closed again if this fails. */
+/** Opens and checks storage. Closes it again if a check throws. */
 export async function openFirst(
   storage: Storage,
   system: System,
@@ -77,19 +80,20 @@ async function openAsPossible(
     return await ports.open('writes');
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== 'full') throw error;
-    log.warning('the disk is full: the storage is opened for reads only');
+    log.warning('disk is full; opening storage read-only');
     await ports.makeRoom();
     return { ...(await ports.open('reads')), full: error };
   }
 }
 
 /**
- * After a power cut the last writes may be missing. After a clean stop the disk had all of them, so
- * these files are not what it has left.
+ * Returns an error if storage ends before the batch named in the shutdown marker. A power failure
+ * can lose the last writes, but a clean shutdown syncs them all, so the files must have been
+ * altered.
  */
 function cutOf(marker: CleanStop | undefined, { lastNumber }: OpenCheck): StoreError | undefined {
   if (marker === undefined || lastNumber >= marker.lastBatch) return undefined;
-  const what = `it ends at batch ${lastNumber}, the last stop at ${marker.lastBatch}`;
+  const what = `it ends at batch ${lastNumber}, but was shut down at batch ${marker.lastBatch}`;
   return new StoreError('cannot-open', `level is damaged (${what})`);
 }
 

@@ -1,12 +1,12 @@
 /**
- * The only place that writes to the map. One batch is in flight; what arrives meanwhile goes into
- * the next one. When nothing is in flight the batch starts at the end of the turn, so that a whole
- * pipeline shares it. One batch a turn instead of one write a command is worth 15 times with a sync
- * and three times without.
+ * Group commit, the only writer to storage. One batch is in flight at a time, and writes that
+ * arrive meanwhile join the next. When idle, a batch starts at the end of the event-loop tick so
+ * that a whole pipeline shares it. This is 15 times as fast as one write per command with fsync,
+ * and three times as fast without.
  *
- * Writes settle in their order, all of one batch in one turn, once the batch is as durable as
- * `appendfsync` says. When a batch fails its outcome is unknown and nothing more is taken until
- * `resume`: LevelDB may have lost track of its own log (fence.ts).
+ * A batch's writes complete in order, in a single tick, once the batch is as durable as
+ * `appendfsync` requires. If a batch fails, its outcome is unknown and writes are rejected until
+ * `resume`, because LevelDB may have lost track of its own log (fence.ts).
  */
 import { assert } from '../../base/assert.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -31,24 +31,28 @@ import { type Correction, type Waiter, WriteBatch } from './write-batch.ts';
 export type Appendfsync = 'always' | 'everysec' | 'no';
 
 const everysecMs = 1000;
-/** A synced ceiling lasts for ten seconds of stamps, and is renewed when half of it is used. */
+/**
+ * The persisted timestamp ceiling reserves ten seconds of timestamps and is renewed when half are
+ * used.
+ */
 const ceilingAhead: Stamp = 10_000 * 4096;
 /**
- * A clock that starts at its ceiling gives out one stamp a write until time has caught up with it.
- * So that restarts in quick succession do not add up, its ceiling is only so many writes ahead.
+ * After a restart the clock starts at the ceiling and advances by one per write until wall time
+ * catches up. In that state the ceiling is set only this many writes ahead, so that rapid restarts
+ * do not accumulate clock drift.
  */
 const writesAhead = 1_000_000;
 
 export interface GroupCommitOptions {
   readonly appendfsync: Appendfsync;
-  /** The highest stamp given out so far. */
+  /** Returns the highest timestamp issued so far. */
   lastStamp(): Stamp;
   /** Called before a batch is written. */
   beforeBatch?(): void;
   /** Returns a promise if the next batch must wait for it. */
   throttle?(): Promise<void> | undefined;
   onCommitted(number: number, batch: WriteBatch): void;
-  /** A batch failed; called before any of its writes fails. */
+  /** Called when a batch fails, before any of its writes is rejected. */
   onFailed(error: StoreError): void;
   readonly longWaits?: LongWaits | undefined;
 }
@@ -60,14 +64,17 @@ export class GroupCommit {
   readonly #resetAt = new Map<number, number>();
   #mode: Appendfsync;
   #committed: BatchRow = beforeFirstBatch;
-  /** Batches that wait; new writes go into the last one. */
+  /** Batches waiting to be written. New writes join the last one. */
   readonly #queue: WriteBatch[] = [];
   #inFlight: WriteBatch | undefined;
   #starting = false;
   #unsynced = false;
   #isSyncing = false;
   readonly #awaitingSync: Waiter[] = [];
-  /** Counts openings of the map; results from earlier ones are ignored. */
+  /**
+   * Incremented whenever storage is opened, so that sync results from before a reopen can be
+   * ignored.
+   */
   #openings = 0;
   #syncTimer: Timer | undefined;
   #refusal: StoreError | undefined = new StoreError('closed');
@@ -75,7 +82,7 @@ export class GroupCommit {
   /** Running totals of the bytes queued for writing, and of those since committed or failed. */
   acceptedBytes = 0;
   finishedBytes = 0;
-  /** The latest batch that this process has synced; 0: none. */
+  /** Number of the last batch that this process has synced, or 0 if none. */
   synced = 0;
 
   constructor(storage: Storage, system: System, options: GroupCommitOptions) {
@@ -85,14 +92,14 @@ export class GroupCommit {
     this.#mode = options.appendfsync;
   }
 
-  /** The latest batch that has been written. */
+  /** The batch row of the last committed batch. */
   get committed(): BatchRow {
     return this.#committed;
   }
 
-  /** Accepts writes from now on and numbers them after `row`. */
+  /** Starts accepting writes, continuing the batch sequence after `row`. */
   resume(row: BatchRow): void {
-    assert(this.#inFlight === undefined, 'nothing is in flight while the map is opened');
+    assert(this.#inFlight === undefined, 'no batch may be in flight while storage is being opened');
     this.#committed = row;
     this.#openings += 1;
     this.#unsynced = false;
@@ -100,12 +107,12 @@ export class GroupCommit {
     this.#refusal = undefined;
   }
 
-  /** Fails all further writes with `error`; queued ones continue. */
+  /** Rejects all new writes with `error`. Writes that are already queued proceed. */
   refuse(error: StoreError): void {
     this.#refusal = error;
   }
 
-  /** The storage has failed while nothing was in flight. */
+  /** Reports a storage failure that occurred while no batch was in flight. */
   fail(error: StoreError): void {
     if (this.#refusal === undefined) this.#failed(error);
   }
@@ -124,13 +131,16 @@ export class GroupCommit {
     return done;
   }
 
-  /** As `write`, but tells `waiter` instead of making a Deferred. */
+  /** Like `write`, but notifies `waiter` instead of allocating a `Deferred`. */
   writeFor(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): void {
     if (this.#refusal === undefined) this.#batchWith(waiter, changes, tallies);
     else waiter.fail(this.#refusal);
   }
 
-  /** A crash leaves all that `write` writes, or nothing of it. */
+  /**
+   * Puts all writes made by the callback into one batch, so that a crash preserves all of them or
+   * none.
+   */
   asOne<T>(write: () => T): T {
     if (this.#refusal !== undefined) return write();
     const batch = this.#newBatch();
@@ -149,15 +159,18 @@ export class GroupCommit {
     return done;
   }
 
-  /** Settles when all writes so far have succeeded or failed; undefined: none is under way. */
+  /**
+   * Resolves when all earlier writes have succeeded or failed. Returns undefined if none is
+   * pending.
+   */
   over(): Deferred<void> | undefined {
     if (this.#queue.length === 0 && this.#inFlight === undefined) return undefined;
     return this.write([], []).then(nothing, nothing);
   }
 
   /**
-   * Settles when everything written so far is on the disk. Writes that come meanwhile do not wait
-   * for it, because a slow disk would hold up every client once a second.
+   * Resolves when all earlier writes are synced to disk. Later writes do not wait for the sync,
+   * because a slow disk would otherwise stall every client once a second.
    */
   sync(): Deferred<void> {
     const done = new Deferred<void>();
@@ -169,7 +182,7 @@ export class GroupCommit {
     return done;
   }
 
-  /** Syncs one at a time; a request during a sync waits for the next one. */
+  /** Runs one sync at a time. A request made during a sync waits for the next one. */
   #syncFor(done: Waiter): void {
     if (!this.#unsynced) {
       done.settle();
@@ -206,7 +219,10 @@ export class GroupCommit {
     else if (this.#unsynced && this.#mode === 'everysec') this.#startSyncTimer();
   }
 
-  /** The batch that has taken the write: the last one, or a new one behind it. */
+  /**
+   * Adds a write to the last queued batch, or to a new batch if it does not fit. Returns that
+   * batch.
+   */
   #batchWith(
     waiter: Waiter,
     changes: readonly Change[],
@@ -232,8 +248,8 @@ export class GroupCommit {
   }
 
   /**
-   * Starts the batch after the other work of this turn, because a batch costs the same for one
-   * write and for fifty.
+   * Defers the batch to the end of this tick, because a batch of fifty writes costs about the same
+   * as a batch of one.
    */
   #startSoon(): void {
     if (this.#starting) return;
@@ -327,7 +343,10 @@ export class GroupCommit {
     });
   }
 
-  /** The listener takes pending changes back first; then the writers are told. */
+  /**
+   * Calls `onFailed` first, so that uncommitted changes are rolled back before the writers see the
+   * error.
+   */
   #failed(error: unknown): void {
     if (!(error instanceof StoreError)) throw error;
     const lost = this.#inFlight;

@@ -1,20 +1,23 @@
 /**
- * The keys of all rows in the one ordered map. The first byte names a family, so that a family is a
- * range; what follows orders the rows inside it. All integers are big-endian.
+ * Key encoding for all rows in the ordered key-value store. The first byte selects a key family, so
+ * each family is a contiguous range. All integers are big-endian.
  *
- *   a                        the identity of a node that is alone, far from its other facts, sealed
- *   b  batch number u48                                              one row per batch, sealed
- *   d  slot u16 | hash32 u32 | db u8 | varint key length | key | element    a record, sealed
- *      (element-keys.ts; the record of the key itself has no element)
- *   h  target node id (20 bytes) | data key behind its family        a record kept for another node
- *   m  name                                                          facts of this node, sealed
- *   p  number u48               elements on their way to a client (replication/transactions/stored-parcels.ts), sealed
- *   e  atMs u48 | data key      agenda: the record has a sibling that expires then, or later
- *   f  atMs u48 | data key      agenda: its last live sibling expired then
- *   g  atMs u48 | data key      agenda: it was deleted then
+ *   a                       backup of a single node's identity, far from family m; checksummed
+ *   b  batch number u48     one row per batch; checksummed
+ *   d  slot u16 | hash32 u32 | db u8 | varint key length | key | element
+ *                           a record; checksummed. Top-level keys have no element (element-keys.ts)
+ *   h  target node id (20 bytes) | data key without its family byte
+ *                           a hint for another node
+ *   m  name                 node metadata; checksummed
+ *   p  number u48           an unacknowledged pop; checksummed
+ *                           (replication/transactions/stored-parcels.ts)
+ *   e  atMs u48 | data key  cleanup index: a sibling expires at or after atMs
+ *   f  atMs u48 | data key  cleanup index: the last live sibling expired at atMs
+ *   g  atMs u48 | data key  cleanup index: the record was deleted at atMs
  *
- * The order of a data key serves everything: a point read, SCAN by (slot, hash32), a leaf of the
- * hash tree and a partition are all ranges. It can never change once released.
+ * One sort order serves every access pattern: a point read, a SCAN by (slot, hash32), a Merkle tree
+ * leaf and a partition are all key ranges. This order is part of the on-disk format and must never
+ * change.
  */
 import { assert } from '../../base/assert.ts';
 import {
@@ -32,7 +35,7 @@ import { StoreError } from '../../base/errors.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { Range } from './storage.ts';
 
-/** Part of the stored format: append only. */
+/** These prefixes are stored on disk. Add new ones, but never change existing ones. */
 export const families = {
   alone: 0x61,
   batch: 0x62,
@@ -47,12 +50,12 @@ export const families = {
 
 export type Agenda = 'expires' | 'expired' | 'deleted';
 
-/** Slot, hash32 and db of a data key have a fixed place, behind the family byte. */
+/** In a data key, the slot, hash32 and db are at fixed offsets after the family byte. */
 const dbOffset = 7;
 const keyLengthOffset = 8;
 const numberedBytes = 7;
 
-/** Where a data key lies. */
+/** The fixed-size fields that determine where a data key sorts. */
 export interface KeyPlace {
   readonly slot: number;
   readonly hash32: number;
@@ -60,12 +63,12 @@ export interface KeyPlace {
 }
 
 export interface DataKey extends KeyPlace {
-  /** Views of the parsed bytes. */
+  /** `key` and `element` share memory with the parsed buffer. */
   readonly key: Buffer;
   readonly element: Buffer;
 }
 
-/** Whether the row is in the sums of the batch rows. */
+/** True for data and hint rows, which are covered by the count and hash in each batch row. */
 export function isCounted(key: Buffer): boolean {
   return key[0] === families.data || key[0] === families.hint;
 }
@@ -84,13 +87,13 @@ export function dataKey(place: KeyPlace, key: Buffer, element: Buffer = emptyByt
   return target;
 }
 
-/** The length of such a key takes one byte. */
+/** The longest key whose length fits in a one-byte varint. */
 export const quickKeyBytesMax = 127;
 
 /**
- * Whether the data key at `start`, `length` bytes long, belongs to this client key. Slot and hash
- * are not compared, because they follow from the key. Always false for keys above
- * `quickKeyBytesMax`.
+ * True if the `length` bytes at `start` are the data key for this client key. The slot and hash are
+ * derived from the key, so they are not compared. Always false for keys longer than
+ * `maxShortKeyBytes`.
  */
 export function isKeyOf(
   bytes: Buffer,
@@ -116,7 +119,7 @@ export function parseDataKey(bytes: Buffer): DataKey {
   };
 }
 
-/** Throws `corrupt` if the bytes are no data key. */
+/** Throws `corrupt` if the bytes are not a data key. */
 export function placeOfDataKey(bytes: Buffer): KeyPlace {
   keyWithin(bytes);
   return keyPlaceOf(bytes);
@@ -130,12 +133,15 @@ function keyPlaceOf(bytes: Buffer): KeyPlace {
   };
 }
 
-/** The length of a data key without its element. Throws `corrupt` if the bytes are no data key. */
+/**
+ * Returns the length of a data key without its element suffix. Throws `corrupt` if the bytes are
+ * not a data key.
+ */
 export function headBytesOf(bytes: Buffer): number {
   return keyWithin(bytes).end;
 }
 
-/** Where the client's key lies in a data key. */
+/** Returns the start and end offsets of the client's key within a data key. */
 function keyWithin(bytes: Buffer): { readonly at: number; readonly end: number } {
   if (bytes.length <= keyLengthOffset || bytes[0] !== families.data) throw notAKey(bytes);
   let keyLength = 0;
@@ -155,14 +161,14 @@ function notAKey(bytes: Buffer): StoreError {
   return new StoreError('corrupt', `malformed key ${bytes.toString('hex', 0, 32)}`);
 }
 
-/** A node id. */
+/** Length of a node ID. */
 const targetBytes = 20;
 const targetEnd = 1 + targetBytes;
 
-/** The key of a hint: the record of data key `of`, kept for another node. */
+/** Builds the key under which a hint for node `target` and the given data key is stored. */
 export function hintKey(target: Buffer, of: Buffer): Buffer {
-  assert(target.length === targetBytes, 'a node id has 20 bytes');
-  assert(of[0] === families.data, 'a hint is about a data key');
+  assert(target.length === targetBytes, 'a node ID must be 20 bytes long');
+  assert(of[0] === families.data, 'a hint must refer to a data key');
   const bytes = room(targetBytes + of.length);
   bytes[0] = families.hint;
   bytes.set(target, 1);
@@ -171,7 +177,7 @@ export function hintKey(target: Buffer, of: Buffer): Buffer {
 }
 
 export interface HintKey {
-  /** A view of the parsed bytes. */
+  /** Shares memory with the parsed key. */
   readonly target: Buffer;
   readonly dataKey: Buffer;
 }
@@ -183,14 +189,16 @@ export function parseHintKey(bytes: Buffer): HintKey {
   return { target: bytes.subarray(1, targetEnd), dataKey };
 }
 
-/** The hints for one node, or those after the hint for the data key `behind`. */
+/**
+ * Returns the key range of the hints for one node, optionally starting after the data key `after`.
+ */
 export function hintRange(target: Buffer, behind?: Buffer): Range {
   const first = Buffer.concat([Buffer.of(families.hint), target]);
   const from = behind === undefined ? first : justAbove(hintKey(target, behind));
   return { from, to: hintsBehind(target) };
 }
 
-/** The hints for all nodes, or for the nodes after `target`. */
+/** Returns the key range of the hints for all nodes, or for the nodes that sort after `target`. */
 export function hintsFrom(target?: Buffer): Range {
   const all = familyRange('hint');
   return target === undefined ? all : { from: hintsBehind(target), to: all.to };
@@ -201,14 +209,17 @@ function hintsBehind(target: Buffer): Buffer {
   return behindPrefix(Buffer.concat([Buffer.of(families.hint), target]));
 }
 
-/** The lowest bytes above these: nothing lies between. */
+/** Returns the smallest key that sorts after `bytes`. */
 export function justAbove(bytes: Buffer): Buffer {
   return Buffer.concat([bytes, zero]);
 }
 
 const zero = Buffer.alloc(1);
 
-/** The lowest bytes above all that begin with `prefix`, which is a family and more. */
+/**
+ * Returns the smallest key that sorts after every key with this prefix. The prefix must start with
+ * a family byte.
+ */
 export function behindPrefix(prefix: Buffer): Buffer {
   let at = prefix.length - 1;
   while (prefix[at] === 255) at -= 1;
@@ -226,12 +237,12 @@ const hashOffsets: ReadonlyMap<number, number> = new Map([
   [families.deleted, numberedBytes + 3],
 ]);
 
-/** From the keyed hash to the length of the client's key; the database lies between. */
+/** Distance from the keyed hash to the key length field. The database byte is between them. */
 const hashToLength = 5;
 
 /**
- * A 32-bit hash of any row key. Clients cannot cause collisions on purpose: the key that they
- * choose is hashed with the key of the ring, and the element with `secret`.
+ * Returns a 32-bit hash of any row key. Clients cannot force collisions: key names are hashed with
+ * the ring's secret key, and element names with `secret`.
  */
 export function hashOfRowKey(bytes: Buffer, secret: number): number {
   const family = bytes[0] ?? 0;
@@ -246,7 +257,7 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
   return hash >>> 0;
 }
 
-/** Where the element begins behind the length of the client's key, at `lengthAt`, and the key. */
+/** Returns the offset of the element suffix, given the offset of the key length field. */
 function elementWithin(bytes: Buffer, lengthAt: number): number {
   let length = 0;
   let at = lengthAt;
@@ -257,12 +268,12 @@ function elementWithin(bytes: Buffer, lengthAt: number): number {
   }
 }
 
-/** The slot of a data key, or of its beginning, at `start`. */
+/** Reads the slot from the data key, or data key prefix, at `start`. */
 export function slotOfKey(bytes: Buffer, start = 0): number {
   return ((bytes[start + 1] ?? 0) << 8) | (bytes[start + 2] ?? 0);
 }
 
-/** The database of a data key. */
+/** Reads the database number from a data key. */
 export function databaseOf(bytes: Buffer): number {
   return byteAt(bytes, dbOffset);
 }
@@ -273,22 +284,25 @@ export function positionOf(bytes: Buffer): number {
 }
 
 /**
- * Pages of a scan end at multiples of this, so that a cursor has 31 bits: some clients keep it in
- * an int. There are 2^17 of these steps in a slot, so hardly two keys share one.
+ * SCAN pages end at multiples of this step so that the cursor fits in 31 bits, because some clients
+ * store it in an int. A slot has 2^17 steps, so keys rarely share one.
  */
 export const positionStep: number = 2 ** 15;
 
-/** The slot of a position. */
+/** Returns the hash slot that contains a scan position. */
 export function slotAt(position: number): number {
   return Math.floor(position / 2 ** 32);
 }
 
-/** All records from one position (slot * 2^32 + hash32) up to, not including, another. */
+/**
+ * Returns the key range of the records at positions [`from`, `to`). A position is slot * 2^32 +
+ * hash32.
+ */
 export function dataRange(from = 0, to = Number.POSITIVE_INFINITY): Range {
   return { from: dataPosition(from), to: dataPosition(to) };
 }
 
-/** The records of slots `fromSlot` to `toSlot - 1`. */
+/** Returns the key range of the records in slots [`fromSlot`, `toSlot`). */
 export function slotRange(fromSlot: number, toSlot: number): Range {
   return dataRange(fromSlot * 2 ** 32, toSlot * 2 ** 32);
 }
@@ -309,19 +323,22 @@ export function batchKey(number: number): Buffer {
   return numbered(families.batch, number, emptyBytes);
 }
 
-/** undefined: not the key of a batch row. */
+/** Returns the batch number, or undefined if the key is malformed. */
 export function parseBatchKey(bytes: Buffer): number | undefined {
   return bytes.length === numberedBytes ? bytes.readUIntBE(1, 6) : undefined;
 }
 
-/** Damage to one end of the map leaves the other. */
+/**
+ * Key of a single node's backup identity. It sorts far from the node metadata, so localized
+ * corruption cannot destroy both copies.
+ */
 export const aloneKey: Buffer = Buffer.of(families.alone);
 
 export function metaKey(name: string): Buffer {
   return Buffer.concat([Buffer.of(families.meta), Buffer.from(name)]);
 }
 
-/** An agenda row has this key and an empty value. */
+/** Builds the key of a cleanup index entry. These entries have empty values. */
 export function agendaKey(agenda: Agenda, atMs: number, of: Buffer): Buffer {
   return numbered(families[agenda], atMs, of);
 }
@@ -331,12 +348,12 @@ export function parseAgendaKey(bytes: Buffer): { readonly atMs: number; readonly
   return { atMs: instantOfKey(bytes), dataKey: bytes.subarray(numberedBytes) };
 }
 
-/** The time of an agenda key, or of its beginning. */
+/** Reads the time in milliseconds from a cleanup index key or key prefix. */
 export function instantOfKey(bytes: Buffer): number {
   return bytes.readUIntBE(1, 6);
 }
 
-/** The rows of an agenda from `fromMs` up to and including `untilMs`. */
+/** Returns the key range of the cleanup index entries from `fromMs` to `untilMs`, inclusive. */
 export function agendaRange(agenda: Agenda, untilMs: number, fromMs = 0): Range {
   return {
     from: numbered(families[agenda], fromMs, emptyBytes),
@@ -345,9 +362,9 @@ export function agendaRange(agenda: Agenda, untilMs: number, fromMs = 0): Range 
   };
 }
 
-/** A key that is ordered by a number, or its beginning. */
+/** Builds a key, or key prefix, of the form family | number u48 | tail. */
 export function numbered(family: number, number: number, tail: Buffer): Buffer {
-  assert(number >= 0 && number <= u48Max, 'a number in a key has 48 bits');
+  assert(number >= 0 && number <= u48Max, 'a number in a key must fit in 48 bits');
   const bytes = room(numberedBytes + tail.length);
   bytes[0] = family;
   bytes.writeUIntBE(number, 1, 6);

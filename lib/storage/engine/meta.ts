@@ -1,10 +1,15 @@
-/** Rows about the node itself: its identity, the flush stamps. Not counted among the records. */
+/**
+ * Node metadata rows, such as the node's identity and flush timestamps. They are not counted as
+ * records.
+ */
 import type { Change } from './batch-row.ts';
 import { metaKey } from './keys.ts';
 import { bodyEnd, bodyStart, type Crc32, sealRow } from './row.ts';
 import type { Store } from './store.ts';
 
-/** The rows of a fact that is kept twice, so that one corrupt row is no loss. */
+/**
+ * Returns the row names for metadata that is stored twice to survive the corruption of one copy.
+ */
 export function copiesOf(name: string): readonly [first: string, second: string] {
   return [name, `${name}-1`];
 }
@@ -22,12 +27,12 @@ export function sealFact(key: Buffer, bytes: Buffer, crc32: Crc32): Change {
   return { key, row, previous: undefined };
 }
 
-/** The bytes kept under `name`; a StoreError `corrupt` if they are damaged. */
+/** Reads the node metadata stored under `name`. Throws `corrupt` if the row fails its checksum. */
 export function readMeta(store: Store, name: string): Promise<Buffer | undefined> {
   return readFact(store, metaKey(name));
 }
 
-/** As `readMeta`. */
+/** Like `readNodeMetadata`, but takes a full storage key. */
 export async function readFact(store: Store, key: Buffer): Promise<Buffer | undefined> {
   const row = await store.get(key);
   return row?.subarray(bodyStart, bodyEnd(row));

@@ -1,9 +1,9 @@
 /**
- * Reads the batch rows when a map is opened: where to continue, and how many batches are missing.
- * LevelDB recovers from a damaged log by leaving out what it cannot read, and says at most a line
- * in a log of its own. A hole in the numbers shows it. A log whose tail was damaged so that it
- * looks like a clean end leaves no hole; `acknowledged`, the number that this or the last process
- * is known to have reached, shows that one.
+ * Reads the batch rows on open to find the last batch number and count missing batches. LevelDB
+ * recovers from a corrupt log by skipping unreadable records, and reports that only in its own LOG
+ * file, if at all. Such a loss shows up as a gap in the batch numbers. A lost tail leaves no gap,
+ * so it is detected by comparison with `acknowledged`, the last batch that this or the previous
+ * process is known to have committed.
  */
 import { StoreError } from '../../base/errors.ts';
 import { type BatchRow, beforeFirstBatch, decodeBatchRow } from './batch-row.ts';
@@ -14,11 +14,11 @@ import type { Storage } from './storage.ts';
 export interface OpenCheck {
   /** The newest readable row, with its number raised to the highest one known to be used. */
   readonly row: BatchRow;
-  /** The number of the newest sound row; 0: none. */
+  /** Number of the newest valid batch row, or 0 if none. */
   readonly lastNumber: number;
   /** How many acknowledged batches are missing. */
   readonly missing: number;
-  /** Whether there are batch rows to remove: those around a hole, or damaged ones. */
+  /** True if there are corrupt batch rows, or rows older than the retention window, to delete. */
   readonly remains: boolean;
   readonly problems: readonly string[];
 }
@@ -44,7 +44,7 @@ export async function checkBatchRows(
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== 'corrupt') throw error;
     readable = false;
-    problems.push(`the batch rows cannot be read to the end: ${error.message}`);
+    problems.push(`could not read all batch rows: ${error.message}`);
   } finally {
     await cursor.close();
   }
@@ -66,16 +66,19 @@ export async function checkBatchRows(
   };
 }
 
-/** Takes all batch rows, newest first. Only sound rows count: damage can make up any number. */
+/**
+ * Inspects all batch rows, newest first. The retention window is taken only from a valid row,
+ * because a corrupt one could contain any number.
+ */
 class BatchRows {
   readonly #crc32: Crc32;
   #belowNumber = Number.POSITIVE_INFINITY;
   newest: BatchRow | undefined;
-  /** Rows within the window of the newest sound one. */
+  /** Number of rows within the retention window of the newest valid row. */
   present = 0;
-  /** Damaged rows above the newest sound one. */
+  /** Number of corrupt rows after the newest valid row. */
   damaged = 0;
-  /** Rows below the window. */
+  /** Number of rows older than the retention window. */
   strays = 0;
 
   constructor(crc32: Crc32) {

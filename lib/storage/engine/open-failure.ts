@@ -1,28 +1,32 @@
 /**
- * What an operator reads when the data directory does not open: the file, what is wrong with it and
- * what to do. `locked` and `closed` say all by themselves.
+ * Builds the error shown when the data directory cannot be opened: the file, the problem and the
+ * remedy. `locked` and `closed` errors need no further explanation.
  */
 import { StoreError } from '../../base/errors.ts';
 
-const restore = 'restore the data directory from a copy, or start with an empty one';
+const restore = 'restore the data directory from a backup, or start with an empty one';
 
-/** By the words of the system or of the engine. Anything else concerns the path, which is named. */
+/**
+ * Remedies, matched against the error text of the OS or engine. Other errors concern the path,
+ * which they already name.
+ */
 const remedies: readonly (readonly [words: RegExp, remedy: string])[] = [
-  [/^\S+ is damaged/, `${restore}, or keep what can be read ('salvage yes')`],
-  [/is of a later moment/, 'empty the data directory before a copy is put into it'],
+  [/^\S+ is damaged/, `${restore}, or recover the readable data with 'salvage yes'`],
+  [/is of a later moment/, 'empty the data directory before restoring a backup into it'],
   [
     /EACCES|EPERM|Permission denied/i,
-    'give the directory and its files to the user of this process',
+    'make the user running this process the owner of the directory and its files',
   ],
-  [/EROFS|Read-only file system/i, 'mount its file system for writing'],
-  [/EMFILE|ENFILE|Too many open files/i, 'raise the limit of open files (ulimit -n)'],
+  [/EROFS|Read-only file system/i, 'mount the file system read-write'],
+  [/EMFILE|ENFILE|Too many open files/i, 'raise the open file limit (ulimit -n)'],
   [/EISDIR|Is a directory|EIO|Input\/output error|Corruption/i, restore],
 ];
 
 export function openFailure(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, detail = '' } = error;
-  if (code === 'full') return new StoreError('full', 'make room for the data directory', error);
+  if (code === 'full')
+    return new StoreError('full', 'free disk space for the data directory', error);
   if (code === 'locked' || code === 'closed') return error;
   const remedy = remedies.find(([words]) => words.test(detail))?.[1];
   return new StoreError('cannot-open', remedy ? `${detail}: ${remedy}` : detail, error);

@@ -1,20 +1,21 @@
 /**
- * A sealed row: every stored value but the empty ones of the agenda.
+ * The checksummed ("sealed") row format, used for every stored value except the empty cleanup index
+ * entries.
  *
- *   u8 format (1) | body | u32 crc32 over the physical key, then everything before it
+ *   u8 format (1) | body | u32 crc32 of the storage key, format and body
  *
- * The checksum covers the key, so the right row under a wrong key is as corrupt as a flipped bit.
- * LevelDB notices neither. A bad checksum is *corrupt*, never *not found*.
+ * The checksum covers the key, so it detects a valid row under the wrong key as well as a flipped
+ * bit. LevelDB notices neither. A row with a bad checksum is reported as corrupt, never as missing.
  */
 import { readU32, room, writeU32 } from '../../base/bytes.ts';
 import { crc32Of } from '../../base/crc32.ts';
 import { StoreError } from '../../base/errors.ts';
 
-/** crc32(bytes, seed): the seed is the checksum of what went before. */
+/** Computes a CRC-32. `seed` is the checksum of the preceding bytes. */
 export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 const rowFormat = 1;
-/** The body lies between this offset and `bodyEnd`. */
+/** A row's body extends from this offset to `rowBodyEnd`. */
 export const bodyStart = 1;
 const crcBytes = 4;
 const rowBytesMin = bodyStart + crcBytes;
@@ -24,8 +25,8 @@ export function bodyEnd(row: Buffer): number {
 }
 
 /**
- * `fill` writes exactly `bodyBytes` into `target` from `offset` on. The row shares its memory with
- * others, so copy a row that outlives its write.
+ * Builds a checksummed row. `writeBody` must write exactly `bodyBytes` to `target` at `offset`. The
+ * row uses pooled memory, so copy it if it must outlive the write.
  */
 export function sealRow(
   key: Buffer,
@@ -39,7 +40,7 @@ export function sealRow(
   return row;
 }
 
-/** Makes a row with room for a body. Write that from `bodyStart` on, then call `seal`. */
+/** Allocates a row. Write the body at `rowBodyStart`, then call `writeRowChecksum`. */
 export function newRow(bodyBytes: number): Buffer {
   const row = room(bodyBytes + rowBytesMin);
   row[0] = rowFormat;
@@ -51,8 +52,8 @@ export function seal(key: Buffer, row: Buffer, crc32: Crc32): void {
 }
 
 /**
- * Whether the row is whole and under its own key. Throws `format` for a sound row of a later
- * version.
+ * True if the row's checksum is valid for this key. Throws `format` for an intact row in a newer
+ * format.
  */
 export function isSound(key: Buffer, row: Buffer, crc32: Crc32): boolean {
   if (row.length < rowBytesMin) return false;
@@ -61,7 +62,7 @@ export function isSound(key: Buffer, row: Buffer, crc32: Crc32): boolean {
   return true;
 }
 
-/** Up to this length the checksum is computed here, above it by Node. */
+/** Rows up to this length are checksummed in JavaScript, and longer ones by Node's native code. */
 const shortRowBytes = 512;
 
 function crcOf(key: Buffer, row: Buffer, crc32: Crc32): number {
@@ -71,16 +72,16 @@ function crcOf(key: Buffer, row: Buffer, crc32: Crc32): number {
 }
 
 /**
- * Running number and XOR of the hashes of a set of rows: order does not matter, and what is added
- * can be taken out. A row's hash is made of its stored checksum, its length and its key.
+ * A running count and XOR hash of a set of rows. Rows can be added and removed in any order. A
+ * row's hash is derived from its stored checksum, length and key.
  *
- * The mix must not be linear. CRC is: crc(a) ^ crc(a ^ d) depends on d alone, so two lost updates
- * that changed equally long rows by the same difference (two counters that went from 1 to 2) would
- * cancel out under XOR. Multiplication and shifts break that.
+ * The hash must be nonlinear. With a plain CRC, crc(a) ^ crc(a ^ d) depends only on d, so two lost
+ * updates that made the same change to rows of equal length (two counters going from 1 to 2) would
+ * cancel out. Multiplications and shifts prevent that.
  */
 export class RowSum {
   count: number;
-  /** Signed, as `high` is: integers of 32 bits take no memory of their own. */
+  /** Both halves are signed 32-bit integers, which V8 stores without a heap allocation. */
   low: number;
   high: number;
 
@@ -100,7 +101,7 @@ export class RowSum {
     this.#mix(key, row);
   }
 
-  /** Adds another sum; the order does not matter. */
+  /** Adds the totals of another set of rows. The operation is commutative. */
   include(other: Readonly<{ count: number; low: number; high: number }>): void {
     this.count += other.count;
     this.low ^= other.low;
@@ -108,8 +109,8 @@ export class RowSum {
   }
 
   /**
-   * The hash of a row is made of its checksum, which covers the whole key, and once more of slot
-   * and hash32.
+   * XORs a row's hash into the total. The hash mixes the checksum, which covers the whole key, with
+   * the key's hash32 and the row length.
    */
   #mix(key: Buffer, row: Buffer): void {
     const end = row.length - crcBytes;

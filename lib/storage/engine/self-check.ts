@@ -1,7 +1,7 @@
 /**
- * Keeps what is known about damage since the map was opened: missing batches found at opening, and
- * differences found by the background scan. Each is corrected once: the sums restart from the scan,
- * and the batch rows around a hole are removed, so that it is not reported again.
+ * Tracks the damage found since storage was opened: missing batches detected on open, and
+ * mismatches found by the background scan. So that each problem is reported only once, the stored
+ * totals are corrected from the scan and the batch rows around a gap are deleted.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -18,7 +18,10 @@ export interface Verdict {
 }
 
 const purgeRows = 1000;
-/** Damaged batch rows with such high numbers are removed; nearer ones are overwritten soon. */
+/**
+ * Corrupt batch rows at least this far ahead of the current batch are deleted. Closer ones will
+ * soon be overwritten.
+ */
 const numbersAhead = 1000;
 
 export class SelfCheck {
@@ -44,7 +47,7 @@ export class SelfCheck {
     return this.#scan !== undefined;
   }
 
-  /** Counts the missing batches that opening found. */
+  /** Records the missing batches and other problems found on open. */
   adopt(check: OpenCheck): void {
     this.lostRecords += check.missing;
     for (const problem of check.problems) this.complain(problem);
@@ -52,17 +55,17 @@ export class SelfCheck {
 
   complain(problem: string): void {
     this.degraded = true;
-    this.#system.log.warning('the storage is not sound', { problem });
+    this.#system.log.warning('storage integrity check failed', { problem });
   }
 
-  /** Starts the scan; the map accepts writes already. */
+  /** Starts the background scan. Storage must already accept writes. */
   begin(check: OpenCheck, onVerdict: (verdict: Verdict) => void): void {
     const scan = new BackgroundScan(this.#system, this.#options);
     this.#scan = scan;
     this.#end = this.#run(scan, check, onVerdict);
   }
 
-  /** Scans a checked map again, because its tallies no longer follow from the writes. */
+  /** Rescans storage to rebuild counters that can no longer be maintained incrementally. */
   recount(): void {
     this.#again = this.running;
     if (this.#again) return;
@@ -79,8 +82,8 @@ export class SelfCheck {
   }
 
   /**
-   * The first batch of this opening stores the sums that the scan starts from. The snapshot is
-   * taken before the next batch starts.
+   * Commits an empty batch to store the totals that the scan is compared with. The scan takes its
+   * snapshot before the next batch starts.
    */
   async #run(
     scan: BackgroundScan,
@@ -100,19 +103,22 @@ export class SelfCheck {
   #judge({ sums, unreadable, corrupt }: ScanResult): void {
     const lost = isZero(sums) ? 0 : Math.max(1, -sums.count);
     this.lostRecords += lost + unreadable;
-    if (lost > 0) this.complain(`records are missing or not the latest: at least ${lost}`);
+    if (lost > 0) this.complain(`at least ${lost} records are missing or stale`);
     if (corrupt > 0) this.complain(`${corrupt} records are corrupt`);
-    if (unreadable > 0) this.complain(`${unreadable} places cannot be read`);
+    if (unreadable > 0) this.complain(`${unreadable} key ranges are unreadable`);
   }
 
-  /** If this fails, the next opening finds the same damage again. */
+  /**
+   * Corrects the stored totals and deletes stale batch rows. If this fails, the next open reports
+   * the same damage again.
+   */
   async #putRight(result: ScanResult, check: OpenCheck): Promise<void> {
     const { sums, tallies, number: sinceNumber } = result;
     const holes = check.missing > 0 || check.remains;
     if (isZero(sums) && tallies.size === 0 && !holes) return;
     const first = holes ? check.row.number + 1 : 1;
     if (!(await succeeds(this.#commit.correct({ sums, tallies, sinceNumber, first })))) return;
-    this.#system.log.notice('the totals were corrected', { records: sums.count });
+    this.#system.log.notice('corrected the stored record totals', { records: sums.count });
     if (!holes) return;
     const { from, to } = familyRange('batch');
     await this.#purge({ from, to: batchKey(first), keysOnly: true });

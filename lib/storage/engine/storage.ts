@@ -1,11 +1,11 @@
 /**
- * The interface to the disk: an ordered map of bytes with atomic batches, and a few small files
- * beside it. `level-storage.ts` is the real implementation; the simulator's loses and damages data
- * as a disk may. Both pass `spec/contract/storage-contract.ts`. `store.ts` makes either of them
- * trustworthy, with checksums, batch rows and the fence.
+ * The storage interface: an ordered key-value store with atomic batches, plus a few auxiliary
+ * files. `level-storage.ts` is the production implementation, and the simulator has one that
+ * injects data loss and corruption. Both pass `spec/contract/storage-contract.ts`. `store.ts` adds
+ * checksums, loss detection and write fencing on top.
  *
- * Bytes handed in are copied before the call returns; bytes handed out belong to the caller.
- * Every failure is a StoreError: `locked`, `cannot-open`, `corrupt`, `full`, `io` or `closed`.
+ * Input buffers are copied before a call returns, and returned buffers belong to the caller. Every
+ * failure is a `StoreError`: `locked`, `cannot-open`, `corrupt`, `full`, `io` or `closed`.
  */
 import type { StoreError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
@@ -15,10 +15,13 @@ export interface Put {
   readonly value: Buffer;
 }
 
-/** One change in a batch. Any object with `key` and `row` will do, so that none need be copied. */
+/**
+ * A put or delete in a batch. Any object with `key` and `row` is accepted, so callers need not copy
+ * their own.
+ */
 export interface RowChange {
   readonly key: Buffer;
-  /** undefined deletes the key, which need not exist. */
+  /** The new value, or undefined to delete the key. The key need not exist. */
   readonly row: Buffer | undefined;
 }
 
@@ -32,16 +35,16 @@ export interface Range {
 }
 
 /**
- * Entries ordered by key (keysOnly: empty values), as they were when the cursor was made. In a long
- * range of records they may be as they were when the cursor reached them.
+ * Iterates in key order over the entries as of the cursor's creation. In a long range of records,
+ * it may instead see entries as of the time it reaches them. Values are empty if `keysOnly` is set.
  */
 export interface Cursor {
-  /** Up to `count` entries, maybe fewer than there are; an empty array is the end. */
+  /** Returns up to `count` entries. Only an empty array marks the end; a short page does not. */
   next(count: number): Promise<readonly Put[]>;
   close(): Promise<void>;
 }
 
-/** A state of the map at one moment. Close it soon: it holds old data on disk. */
+/** A point-in-time view of storage. Close it promptly, because it pins old data on disk. */
 export interface Snapshot {
   get(key: Buffer): Promise<Buffer | undefined>;
   cursor(range: Range): Cursor;
@@ -50,26 +53,28 @@ export interface Snapshot {
 
 export interface Storage {
   /**
-   * Opens or creates the map. `onFailure` is called when no more writes are possible until the map
-   * was closed and opened again; earlier writes are safe, and can be read. If it is opened for
-   * reads, it writes as little as possible on the way, and may fail batches with `full`.
+   * Opens or creates the database. `onFailure` is called when storage must be reopened before it
+   * can accept more writes; earlier writes remain safe and readable. Opening for reads writes as
+   * little as possible, and batches may then fail with `full`.
    */
   open(onFailure?: OnFailure, purpose?: Purpose): Promise<OpenNotes>;
-  /** Waits for a batch under way. May be called twice. */
+  /** Waits for any in-flight batch, then closes storage. Safe to call twice. */
   close(): Promise<void>;
   /**
-   * The value, or undefined. May answer at once when the data is likely in memory. `isUrgent`: it
-   * does so if it can at all, however slow the disk has been.
+   * Returns the value, or undefined if the key is absent. May return synchronously when the data is
+   * likely to be cached. With `isUrgent`, it reads synchronously whenever possible, even if the
+   * disk has been slow.
    */
   get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined>;
   /**
-   * The value if it was written lately and is still in memory, as a view for this turn; undefined
-   * if `get` must be asked, as for each that is too long to be borrowed (base/bytes.ts).
+   * Returns a recently written value that is still in memory, as a view valid for the current tick.
+   * Returns undefined if the caller must use `get`, which is always the case for values too large
+   * to borrow (base/bytes.ts).
    */
   recent(key: Buffer): Buffer | 'deleted' | undefined;
   /**
-   * Applies the changes atomically, in order. With `sync`, this and all earlier batches are on the
-   * disk when it returns; without it the operating system has them. One call at a time.
+   * Applies the changes atomically and in order. With `sync`, this and all earlier batches are
+   * durable on return; otherwise they have only been handed to the OS. Calls must not overlap.
    */
   batch(changes: readonly RowChange[], sync: boolean): Promise<void>;
   /**
@@ -84,18 +89,25 @@ export interface Storage {
   checkpoint(): Promise<void>;
   /** Roughly how much temporary disk space a checkpoint or a reopening would need now. */
   checkpointBytes(): Promise<number>;
-  /** Bytes on disk, roughly. */
+  /** Returns the approximate size on disk. */
   sizeBytes(): Promise<number>;
-  /** Bytes of what failed work has left half done, which goes when the map is opened for reads. */
+  /**
+   * Returns the size of the files left by unfinished compactions. Opening for reads deletes them.
+   */
   remainsBytes(): Promise<number>;
   readonly files: SmallFiles;
 }
 
-/** A map with a log of its own, which an opening reads and begins anew (renewed-engine.ts). */
+/**
+ * A storage engine with its own manifest and log, which it replays and resets on open
+ * (renewed-engine.ts).
+ */
 export interface Engine extends Storage {
-  /** How long the history is that the next opening has to read. */
+  /** Returns the size of the manifest that the next open must replay. */
   historyBytes(): Promise<number>;
-  /** Moves what is in the log to where no opening has to read it. */
+  /**
+   * Writes the contents of the engine's log to tables, so that the next open need not replay them.
+   */
   flush(): Promise<void>;
 }
 
@@ -103,43 +115,46 @@ export type Purpose = 'reads' | 'writes';
 
 export type OnFailure = (error: StoreError) => void;
 
-/** What the engine reported while opening. */
+/** Recovery results reported when storage is opened. */
 export interface OpenNotes {
   readonly created: boolean;
-  /** Lines of the engine's own log about data it dropped; empty when all was well. */
+  /** Messages about data that was dropped during recovery. Normally empty. */
   readonly dropped: readonly string[];
-  /** How many batches behind the last one are known to have been written, and are gone. */
+  /** Number of batches known to have been written but lost from the end of the log. */
   readonly tornOff?: number;
 }
 
-/** Files in the data directory: the clean-stop marker, the watermark, the logs, dumps, ... */
+/**
+ * Access to files in the data directory, such as the shutdown marker, watermark, commit log and
+ * dumps.
+ */
 export interface SmallFiles {
   names(): Promise<readonly string[]>;
   read(name: string): Promise<Buffer | undefined>;
   /** Reads a file that may be too big for memory. Every piece but the last has `bytes` bytes. */
   pieces(name: string, bytes: number): AsyncIterable<Buffer>;
-  /** Replaces the file atomically; with `sync` the new one is on the disk when it returns. */
+  /** Replaces the file atomically. With `sync`, the new contents are durable on return. */
   write(name: string, bytes: Buffer, sync: boolean): Promise<void>;
-  /** Gives a file another name, in the place of the file that has it; durable when it returns. */
+  /** Renames a file, replacing any file named `to`. The rename is durable on return. */
   rename(name: string, to: string): Promise<void>;
-  /** Removes a file, which need not exist; this is on the disk when it returns. */
+  /** Removes a file if it exists. The removal is durable on return. */
   remove(name: string): Promise<void>;
-  /** How much room is left on the disk. */
+  /** Returns the free disk space. */
   freeBytes(): Promise<number>;
   /**
-   * Makes `name` occupy `bytes` of the disk, and the places of some files; fails with `full` if
-   * they do not fit.
+   * Reserves `bytes` of disk space and a few inodes under `name`. Fails with `full` if they are not
+   * available.
    */
   reserve(name: string, bytes: number): Promise<void>;
-  /** Gives back what `reserve` has taken, if anything. */
+  /** Frees a reservation made by `reserve`, if there is one. */
   release(name: string): Promise<void>;
   /** Creates an empty file, replacing one of that name. */
   create(name: string): Promise<LogFile>;
 }
 
-/** A file that grows at its end. One call of `append` at a time. */
+/** An append-only file. Calls to `append` must not overlap. */
 export interface LogFile {
-  /** The operating system has the bytes when it returns. */
+  /** Hands the bytes to the OS without syncing them. */
   append(bytes: Buffer): Promise<void>;
   /** Syncs everything that was appended before the call. */
   sync(): Promise<void>;

@@ -1,16 +1,16 @@
 /**
- * Makes the map trustworthy, because LevelDB may lose, revert or corrupt data without an error
- * (rule: storage is not trusted). Every row is checked when it is read, every batch stores what the
- * map must contain, and after a failed batch nothing is acknowledged until the map was reopened and
- * checked.
+ * Adds integrity checks to storage, because LevelDB may silently lose, revert or corrupt data
+ * (rule: storage is not trusted). Every row is verified on read, and every batch records the
+ * expected totals of the store. After a failed batch, no write is acknowledged until storage has
+ * been reopened and checked.
  *
- *   ok        reads and writes
- *   checking  the same, while a scan in the background reads everything once
- *   degraded  the same, but something was lost or is corrupt
- *   fenced    reads only, until the map was reopened; on a full disk that takes room
+ *   ok        serves reads and writes
+ *   checking  the same, while a background scan verifies every row
+ *   degraded  the same, but data was lost or is corrupt
+ *   fenced    read-only until storage is reopened, which needs free disk space
  *
- * Rows are sealed (`row.ts`), those of the agenda empty. Reads see only committed rows (rule:
- * committed reads).
+ * All rows are checksummed (`row.ts`) except the empty cleanup index entries. Reads see only
+ * committed rows (rule: committed reads).
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -37,32 +37,35 @@ import type { Waiter } from './write-batch.ts';
 
 export interface StoreOptions {
   readonly appendfsync: Appendfsync;
-  /** Room kept for recovering from a full disk. */
+  /** Disk space reserved for recovering from a full disk. */
   readonly ballastBytes?: number;
-  /** Opens the map also if its end was lost after a clean stop. */
+  /** Opens storage even if its last batches went missing after a clean shutdown. */
   readonly salvages?: boolean;
-  /** The highest stamp given out so far. */
+  /** Returns the highest timestamp issued so far. */
   lastStamp(): Stamp;
   /** Paces the background scan. */
   readonly background: Background;
   readonly longWaits?: LongWaits;
-  /** Makes the census for a scan of this snapshot: which tallies each row counts for. */
+  /**
+   * Starts a recount for a scan of this snapshot. The recount determines which counters each row
+   * contributes to.
+   */
   census(snapshot: Snapshot): Promise<Census>;
   /** Called before a batch is written. */
   beforeBatch?(): void;
-  /** Called in the turn in which a batch failed, before its writers are told. */
+  /** Called in the tick in which a batch fails, before its writers are notified. */
   onFence(): void;
   onReopened?(): void;
 }
 
 export type StoreState = 'ok' | 'checking' | 'degraded' | 'fenced';
 
-/** LevelDB's log has up to 16 MB; its MANIFEST and the small files come on top. */
+/** Covers up to 16 MB of LevelDB logs, plus the MANIFEST and auxiliary files. */
 const defaultBallastBytes = 24 * 1024 * 1024;
 const sizeAgeMaxMs = 5000;
 
 export class Store {
-  /** Settles when the scan after `open` has finished, or can no longer. */
+  /** Resolves when the integrity scan that follows `open` finishes or is aborted. */
   readonly verified = new Deferred<Verdict>();
   readonly bootNonce: number;
   readonly space: DiskSpace;
@@ -77,7 +80,7 @@ export class Store {
   readonly #watermark: Watermark;
   readonly #reads: CheckedReads;
   #phase: 'closed' | 'open' | 'fenced' = 'closed';
-  /** What was found when the map was opened again after a failed batch. */
+  /** Result of the check made when storage was reopened after a failed batch. */
   #reopened: OpenCheck | undefined;
   #closing: Promise<void> | undefined;
   #openedBatch = 0;
@@ -157,7 +160,7 @@ export class Store {
     return this.#reads.corrupt.count;
   }
 
-  /** How many batches were written since the start. */
+  /** Number of batches committed since the process started. */
   get batches(): number {
     return this.#commit.batches;
   }
@@ -167,12 +170,12 @@ export class Store {
     return this.#commit.committed.number;
   }
 
-  /** The number of the latest batch on the disk when this process opened it. */
+  /** Number of the last batch that was on disk at startup. */
   get openedBatch(): number {
     return this.#openedBatch;
   }
 
-  /** The number of the latest batch that this process has synced; 0: none. */
+  /** Number of the last batch that this process has synced, or 0 if none. */
   get syncedBatch(): number {
     return this.#commit.synced;
   }
@@ -186,13 +189,13 @@ export class Store {
     return this.#commit.committed.tallies.get(index) ?? 0;
   }
 
-  /** The sums of all data and hint rows. */
+  /** Count and XOR hash of all data and hint rows. */
   get sums(): Sums {
     const { count, low, high } = this.#commit.committed;
     return { count, low, high };
   }
 
-  /** Bytes on disk, some seconds old. */
+  /** Returns the cached size on disk, which may be a few seconds old. */
   sizeBytes(): number {
     const nowMs = this.#system.clock.monotonicMs();
     if (this.#phase === 'open' && nowMs - this.#sizeReadAtMs > sizeAgeMaxMs) {
@@ -208,8 +211,8 @@ export class Store {
   }
 
   /**
-   * Opens the map and removes the marker of the last stop, which is in the report. On a full disk
-   * the map can be read, and the fence waits for room.
+   * Opens storage and removes the previous shutdown marker, returning it in the report. On a full
+   * disk, the store starts read-only and stays fenced until space is available.
    */
   async open(): Promise<OpenReport> {
     try {
@@ -240,14 +243,17 @@ export class Store {
     }
   }
 
-  /** The sealed row. Throws, or fails later, with `corrupt`, `io` or `closed`. See `Storage`. */
+  /**
+   * Returns the verified row. Throws or rejects with `corrupt`, `io` or `closed`. See
+   * `Storage.get`.
+   */
   get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
     return this.#reads.get(key, isUrgent);
   }
 
   /**
-   * The sealed row if it was written lately and is in memory, as a view for this turn. Empty if it
-   * was deleted; undefined if `get` must be asked.
+   * Returns a recently written row that is still in memory, as a view valid for the current tick.
+   * Returns an empty buffer if the row was deleted, or undefined if the caller must use `get`.
    */
   recent(key: Buffer): Buffer | undefined {
     const row = this.#storage.recent(key);
@@ -255,34 +261,39 @@ export class Store {
   }
 
   /**
-   * The caller must not change keys and new rows until the write settles; previous rows are
-   * borrowed.
+   * Queues an atomic write. The caller must not modify the keys or new rows until it completes. The
+   * `previous` rows may be borrowed buffers.
    */
   write(changes: readonly Change[], tallies: readonly TallyChange[] = []): Deferred<void> {
     return this.#commit.write(this.#reads.corrupt.complete(changes), tallies);
   }
 
-  /** As `write`, but tells `waiter` instead of making a Deferred. */
+  /** Like `write`, but notifies `waiter` instead of allocating a `Deferred`. */
   writeFor(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): void {
     this.#commit.writeFor(waiter, this.#reads.corrupt.complete(changes), tallies);
   }
 
-  /** A crash leaves all that `write` writes, or nothing of it. */
+  /**
+   * Puts all writes made by the callback into one batch, so that a crash preserves all of them or
+   * none.
+   */
   asOne<T>(write: () => T): T {
     return this.#commit.asOne(write);
   }
 
-  /** Settles when everything written so far is on the disk. */
+  /** Resolves when all earlier writes are synced to disk. */
   sync(): Deferred<void> {
     return this.#commit.sync();
   }
 
-  /** Settles when every write so far is there to be read; undefined: all are. */
+  /**
+   * Resolves when all earlier writes are visible to reads. Returns undefined if they already are.
+   */
   readable(): Deferred<void> | undefined {
     return this.#commit.over();
   }
 
-  /** Settles when every write so far has succeeded or failed. */
+  /** Resolves when all earlier writes have been synced or have failed. */
   settled(): Deferred<void> {
     return this.#commit.sync().then(nothing, nothing);
   }
@@ -291,7 +302,7 @@ export class Store {
     this.#commit.setAppendfsync(mode);
   }
 
-  /** Rows as they are on the disk: check each with `sound` before using it. */
+  /** Returns a cursor over unverified rows. Check each row with `verify` before using it. */
   cursor(range: Range): Cursor {
     return this.#reads.cursor(range);
   }
@@ -300,32 +311,34 @@ export class Store {
     return this.#reads.snapshot();
   }
 
-  /** Reports a problem with the map that was found elsewhere. */
+  /** Logs an integrity problem found by another component and marks the store as degraded. */
   complain(problem: string): void {
     this.#check.complain(problem);
   }
 
-  /** Whether this sealed row is what was written under this key; counts it if not. */
+  /**
+   * Returns true if the row's checksum is valid for this key. Otherwise records the row as corrupt.
+   */
   sound(key: Buffer, row: Buffer): boolean {
     return this.#reads.sound(key, row);
   }
 
   /**
-   * The row as it is on the disk, after `get` has failed with `corrupt`; empty if it cannot be
-   * read.
+   * Returns the raw bytes of a row after `get` has failed with `corrupt`, or an empty buffer if
+   * they are unreadable.
    */
   corruptRow(key: Buffer): Buffer {
     return this.#reads.corrupt.rowOf(key);
   }
 
-  /** Reads everything once more, because the tallies no longer follow from the writes. */
+  /** Rescans storage to rebuild counters that can no longer be maintained incrementally. */
   recount(): void {
     if (this.#phase === 'open') this.#check.recount();
   }
 
   /**
-   * Waits for the writes so far. With `stop` it leaves the marker of a clean stop, unless a batch
-   * has failed. Afterwards everything fails with `closed`.
+   * Waits for pending writes and closes storage. If `stop` is given and no batch has failed, writes
+   * the clean shutdown marker. Later calls fail with `closed`.
    */
   close(stop?: { readonly epoch: number; readonly lastStamp: Stamp }): Promise<void> {
     this.#closing ??= this.#close(stop);
@@ -356,7 +369,9 @@ export class Store {
       await writeMarker(this.#storage.files, marker, this.#system.hashes.crc32);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      this.#system.log.warning('no marker of a clean stop', { message: error.message });
+      this.#system.log.warning('could not write the clean shutdown marker', {
+        message: error.message,
+      });
     }
   }
 
@@ -381,8 +396,8 @@ export class Store {
   }
 
   /**
-   * Everything was read and is sound, so a later death of this process will not be blamed on the
-   * engine.
+   * After a clean scan, removes the `unread` marker so that a later crash is not attributed to
+   * corrupt LevelDB files.
    */
   #haveRead(verdict: Verdict): void {
     if (verdict.sound) this.#reclaimer.scanFinished();
@@ -395,7 +410,9 @@ export class Store {
     this.#phase = 'fenced';
     this.#reopened = undefined;
     this.verified.settle({ sound: false });
-    this.#system.log.warning('a batch failed: writes are refused', { message: error.message });
+    this.#system.log.warning('a storage write failed; rejecting writes until storage is reopened', {
+      message: error.message,
+    });
     this.#options.onFence();
     this.#fence.begin(error);
   }
@@ -405,8 +422,9 @@ export class Store {
     await this.#check.stop();
     await this.#storage.close();
     const { dropped } = await this.#openStorage(purpose);
-    // The engine may have dropped the failed batch; the check shows whether it was more.
-    for (const line of dropped) this.#system.log.warning('the engine dropped data', { line });
+    // The engine may have dropped the failed batch. The check below detects any further loss.
+    for (const line of dropped)
+      this.#system.log.warning('the storage engine dropped data during recovery', { line });
     const { crc32 } = this.#system.hashes;
     const check = await checkBatchRows(this.#storage, this.lastBatch, crc32);
     this.#check.adopt(check);
@@ -418,7 +436,7 @@ export class Store {
   #endFence(): void {
     if (this.#reopened === undefined) return;
     this.#beginWork(this.#reopened);
-    this.#system.log.notice('the storage has been opened again: writes are taken');
+    this.#system.log.notice('storage reopened; accepting writes again');
     this.#options.onReopened?.();
   }
 }

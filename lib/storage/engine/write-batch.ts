@@ -1,6 +1,6 @@
 /**
- * Writes that go to the storage as one batch. Their effect on the sums is computed when they are
- * added, because the rows that they replace are borrowed.
+ * Collects writes that are committed as one storage batch. Their effect on the row totals is
+ * computed as they are added, because the rows they replace are borrowed buffers.
  */
 import type { StoreError } from '../../base/errors.ts';
 import { type Change, noSums, type Sums, type TallyChange } from './batch-row.ts';
@@ -8,28 +8,30 @@ import { isCounted } from './keys.ts';
 import { RowSum } from './row.ts';
 import type { RowChange } from './storage.ts';
 
-/** A bigger batch gains nothing and delays everything behind it. */
+/** Larger batches do not improve throughput, and they delay later writes. */
 const bytesMax = 1024 * 1024;
 const changesMax = 2000;
 
-/** Is told when a write is committed or has failed; a Deferred is one. */
+/** Notified when a write commits or fails. `Deferred` satisfies this interface. */
 export interface Waiter {
   settle(): void;
   fail(error: unknown): void;
 }
 
-/** Corrects the sums after a scan, without stopping writes. */
+/**
+ * An adjustment to the stored totals and counters after a scan, applied without blocking writes.
+ */
 export interface Correction {
   readonly sums: Sums;
   readonly tallies: ReadonlyMap<number, number>;
-  /** Tallies that were reset after this batch are right already. */
+  /** The batch at which the scan started. Counters that were reset after it need no correction. */
   readonly sinceNumber: number;
-  /** The oldest batch row that must be there from now on. */
+  /** Number of the oldest batch row that must exist from now on. */
   readonly first: number;
 }
 
 export class WriteBatch {
-  /** By the monotonic clock: when its first write came. */
+  /** Monotonic time at which the batch's first write arrived. */
   readonly sinceMs: number;
   readonly changes: RowChange[] = [];
   readonly tallies: TallyChange[] = [];
@@ -37,10 +39,12 @@ export class WriteBatch {
   readonly corrections: Correction[] = [];
   readonly waiters: Waiter[] = [];
   readonly sums = new RowSum(noSums);
-  /** Bytes of the records and hints that it deletes or replaces, and of those that it writes. */
+  /** Bytes of records and hints that this batch deletes or replaces, and bytes that it writes. */
   removedBytes = 0;
   addedBytes = 0;
-  /** What is written now belongs together, however much it is. */
+  /**
+   * While set, the size limits are ignored so that an atomic group of writes stays in one batch.
+   */
   takesAll = false;
   /** The size of all keys and rows. */
   bytes = 0;
@@ -49,7 +53,7 @@ export class WriteBatch {
     this.sinceMs = sinceMs;
   }
 
-  /** Adds a write, or returns false if there is no room for all of it. */
+  /** Adds a write, or returns false if it does not fit in this batch. */
   add(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): boolean {
     let bytes = this.bytes;
     for (const { key, row } of changes) bytes += key.length + (row === undefined ? 0 : row.length);
@@ -67,7 +71,7 @@ export class WriteBatch {
   }
 
   #include({ key, row, previous }: Change): void {
-    // Without the row that it replaces, which would outlive its use by a batch.
+    // Omit `previous` so that the batch does not keep the old row in memory.
     this.changes.push({ key, row });
     if (!isCounted(key)) return;
     if (previous !== undefined) this.removedBytes += key.length + previous.length;

@@ -1,20 +1,20 @@
 /**
- * Which actor may write a key (rule: actor lifetime; riak_kv #679 is what happens without it). An
- * actor may be used only while this node remembers every write that the actor made to that key. So
- * the actors are stored beside the record, with the epoch in which they were drawn. An epoch is
- * valid until something may have been lost: a new one begins at every start and when a commit
- * fails. Only after a clean stop whose marker and storage check hold does the new run go on with
- * the epoch of the previous one.
+ * Chooses the version vector actor under which this node writes a key (rule: actor lifetime; see
+ * riak_kv #679 for the data loss this prevents). An actor may be reused only while the node
+ * remembers all of that actor's writes to the key. Actors are therefore stored with the record,
+ * tagged with the epoch in which they were created. A new epoch starts whenever data may have been
+ * lost: at every start and after a failed commit. The previous run's epoch is resumed only after a
+ * clean shutdown, confirmed by the marker and the storage check.
  *
- * A second rule makes the context that a write answers exact: join(context, its dot) also covers
- * every earlier write of the same actor, so an actor is not used while it has a sibling that the
- * write has not seen. Otherwise a client could overwrite, with the context of its own put, a value
- * that it has never seen. A key therefore has as many actors of this node as it had siblings at
- * once, one as a rule, and they are used again.
+ * A second rule keeps the context returned by a write exact. join(context, new dot) also covers all
+ * earlier writes of the same actor, so an actor is not reused while it has a sibling that the write
+ * has not seen. Otherwise a client could use the context from its own put to overwrite a value it
+ * never read. A node thus needs one actor per concurrent sibling of a key, usually just one, and
+ * reuses them.
  *
- * The name of an actor is the stamp of its first write, hidden behind the epoch. Epochs are random
- * and stamps never come again, so no two actors of a key have one name; and the node that drew it
- * can tell later whether a write was the actor's first (stored-record.ts).
+ * An actor's ID is the timestamp of its first write XORed with the epoch. Epochs are random and
+ * timestamps never repeat, so IDs are unique per key, and the node can later tell whether a write
+ * was the actor's first (stored-record.ts).
  */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/runtime/ports.ts';
@@ -23,14 +23,13 @@ import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { type Actor, covered, type VersionVector } from '../../model/causal/version-vector.ts';
 
 export interface Mine {
-  /** 0 = none. */
+  /** The epoch in which these actors were created, or 0 if there are none. */
   readonly epoch: number;
   readonly actors: readonly Actor[];
 }
 
 /**
- * A row counts its actors with one byte. If one node has more siblings than that, it draws new
- * actors and forgets old ones.
+ * A row stores its actor count in one byte. Beyond this limit, each new actor replaces the oldest.
  */
 const actorsMax = 255;
 
@@ -38,11 +37,11 @@ export const noActors: Mine = { epoch: 0, actors: [] };
 
 export class ActorRule {
   readonly #random: Random;
-  /** The epoch in which actors are drawn. */
+  /** The epoch in which new actors are created. */
   #newest: number;
-  /** The epoch in which this run drew actors before it took over that of the previous run. */
+  /** The epoch that this run used before it resumed the previous run's epoch. */
   #earlier: number | undefined;
-  /** How often the epoch was renewed since the start. */
+  /** Number of epoch renewals since startup. */
   renewals = 0;
 
   constructor(random: Random) {
@@ -55,8 +54,9 @@ export class ActorRule {
   }
 
   /**
-   * Chooses the actor for a write at `stamp` that has seen `context`, and returns what to store
-   * beside the record. An actor is not used if the context claims to have seen this stamp already.
+   * Chooses the actor for a write with the given timestamp and causal context, and returns the
+   * local actors to store with the record. Skips any actor for which the record or context already
+   * covers this timestamp.
    */
   choose(
     mine: Mine,
@@ -77,7 +77,7 @@ export class ActorRule {
     return { actor, mine: { epoch: known.epoch, actors: [...kept, actor] } };
   }
 
-  /** Something may have been lost: none of the actors so far is used again. */
+  /** Starts a new epoch, retiring all existing actors. Call when writes may have been lost. */
   renew(): void {
     this.renewals += 1;
     this.#newest = this.#draw();
@@ -85,17 +85,17 @@ export class ActorRule {
   }
 
   /**
-   * The previous run stopped cleanly and the storage is sound, so this one goes on with its epoch,
-   * and hands it to the next. Else a key would get a new actor with every second restart, because
-   * only one epoch outlives a stop.
+   * Resumes the previous run's epoch after a clean shutdown with intact storage. That epoch also
+   * becomes the one passed to the next run: only one epoch survives a shutdown, so keys would
+   * otherwise gain an actor on every second restart.
    */
   trust(epoch: number): void {
-    assert(epoch !== 0, 'an epoch is not 0');
+    assert(epoch !== 0, 'an epoch must not be 0');
     this.#earlier = this.#newest;
     this.#newest = epoch;
   }
 
-  /** Whether actors drawn in this epoch may be used. */
+  /** True if actors created in this epoch may still be used. */
   isValid(epoch: number): boolean {
     return epoch === this.#newest || (epoch === this.#earlier && epoch !== 0);
   }
@@ -106,8 +106,8 @@ export class ActorRule {
 }
 
 /**
- * The elements of all keys share one actor of this node, its epoch, so that one version vector says
- * what it has seen of a collection. Their rows need not remember it.
+ * A node writes all collection elements under a single actor, whose ID is its epoch. One version
+ * vector can then summarize a whole collection, and element rows need not store their actors.
  */
 export class ElementActors implements Pick<ActorRule, 'choose'> {
   readonly #actors: ActorRule;
@@ -123,17 +123,17 @@ export class ElementActors implements Pick<ActorRule, 'choose'> {
     stamp: number,
   ): { readonly actor: Actor; readonly mine: Mine } {
     const dot = { actor: this.#actors.epoch, stamp };
-    // Another node has written under this name with a clock that was ahead.
+    // Another node with a faster clock has written under the same actor ID.
     if (covered(held.vv, dot) || covered(context, dot)) this.#actors.renew();
     return { actor: this.#actors.epoch, mine: noActors };
   }
 }
 
-/** The actor that is drawn in this epoch for a write at `stamp`. */
+/** Derives the ID of a new actor from the epoch and the timestamp of its first write. */
 export function actorFor(stamp: Stamp, epoch: number): Actor {
   const low = (stamp ^ epoch) >>> 0;
   const high = (Math.floor(stamp / 2 ** 32) ^ Math.floor(epoch / 2 ** 32)) & 0xffff;
-  // An actor is not 0, and no epoch is.
+  // 0 is not a valid actor ID. Fall back to the epoch, which is never 0.
   return high * 2 ** 32 + low || epoch;
 }
 

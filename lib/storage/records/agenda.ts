@@ -1,4 +1,7 @@
-/** The agenda row of a record (storage/engine/keys.ts) says when to check the record again. */
+/**
+ * Maintains the cleanup index (storage/engine/keys.ts), which schedules each record's next check
+ * for expiry or purging.
+ */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Change } from '../engine/batch-row.ts';
 import { type Agenda, agendaKey } from '../engine/keys.ts';
@@ -14,23 +17,23 @@ const agendas: { readonly [Name in Standing]: Agenda | undefined } = {
   courtesy: undefined,
 };
 
-/** undefined if the record need not be checked again. */
+/** Returns the key of the record's cleanup index entry, or undefined if it needs none. */
 export function agendaKeyOf(key: Buffer, { standing, agendaAtMs }: Noted): Buffer | undefined {
   const agenda = agendas[standing];
   return agenda && agendaAtMs !== 0 ? agendaKey(agenda, agendaAtMs, key) : undefined;
 }
 
 /**
- * The bookkeeping of a record that replaces another one. If the new value expires later than the
- * old one, the agenda keeps the old time, and the sweeper then sets the next one. So a key whose
- * expiry is refreshed with every write does not need a new agenda row each time.
+ * Returns the status to store when a record is overwritten. If the write only extends the TTL, the
+ * earlier cleanup time is kept and the sweeper reschedules it when it comes due. This avoids an
+ * index update for every TTL refresh.
  */
 export function notedOver(before: Noted | undefined, next: Noted): Noted {
   const bothExpire = before?.standing === 'expiring' && next.standing === 'expiring';
   return bothExpire && before.agendaAtMs <= next.agendaAtMs ? before : next;
 }
 
-/** Adds the changes of the agenda when one row replaces another. */
+/** Appends the cleanup index updates for a record whose status changes from `before` to `next`. */
 export function addAgenda(
   changes: Change[],
   key: Buffer,

@@ -1,6 +1,6 @@
 /**
- * The record of a key, decoded only as far as needed: a plain SET needs the version vector and not
- * the values that it replaces; comparing two copies needs only their state.
+ * Lazily decoded views of a stored record. A plain SET needs only the version vector, and comparing
+ * replicas needs only the causal state, so neither decodes the values.
  */
 import { room, unborrowed, view } from '../../base/bytes.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
@@ -18,35 +18,38 @@ import { type ActorRule, type Mine, noActors } from './actor-rule.ts';
 import { collectionShownIn } from './head-row.ts';
 import { readMine, readRecord, recordStart, versionVectorIn } from './stored-record.ts';
 
-/** The input of a decision. Values of `record` are views for this turn. */
+/**
+ * The state of a key that a write executes against. The values in `record` are valid only during
+ * the current tick.
+ */
 export interface Current {
   readonly nowMs: number;
-  /** The version vector of the record. */
   readonly vv: VersionVector;
-  /** The record without flushed siblings; the empty record if there is none. */
+  /** The record without siblings hidden by FLUSHDB, or the empty record if the key is absent. */
   readonly record: Record;
-  /** What this replica has seen of the elements of the key, if it is a collection. */
+  /** For a collection, the version vector of all element writes that this replica has seen. */
   readonly elements: VersionVector;
-  /**
-   * Draws the dot of the write being decided, which has seen `context`. At most once per decision.
-   */
+  /** Allocates the dot for a write with causal context `context`. Call at most once per write. */
   issue(context: VersionVector): Dot;
 }
 
-/** The sources of the two halves of a dot. */
+/** Supplies the actor and the timestamp of new dots. */
 export interface Issuers {
   readonly actors: Pick<ActorRule, 'choose'>;
   readonly clock: StampClock;
 }
 
-/** A sealed row without its flushed siblings. Valid as long as the bytes of the row. */
+/**
+ * Lazily decodes a stored row, omitting siblings hidden by FLUSHDB. Valid only as long as the row's
+ * buffer.
+ */
 export class HeldRow {
   protected readonly row: Buffer | undefined;
   protected readonly flushStamp: Stamp;
   #vv: VersionVector | undefined;
   #record: Record | undefined;
 
-  /** undefined = nothing is stored. */
+  /** `row` is undefined if the key is absent. */
   constructor(row: Buffer | undefined, flushStamp: Stamp) {
     this.row = row;
     this.flushStamp = flushStamp;
@@ -57,13 +60,16 @@ export class HeldRow {
     return this.#vv;
   }
 
-  /** The empty record if there is none. */
+  /** The decoded record, or the empty record if the key is absent. */
   get record(): Record {
     this.#record ??= this.#readRecord();
     return this.#record;
   }
 
-  /** The dot of its one sibling, which is not decoded; undefined: it has another number of them. */
+  /**
+   * The dot of the only sibling, read without decoding the record. Undefined unless there is
+   * exactly one visible sibling.
+   */
   get soleDot(): Dot | undefined {
     const { row } = this;
     if (row === undefined) return undefined;
@@ -72,13 +78,13 @@ export class HeldRow {
     return { actor: dotActor, stamp: dotStamp };
   }
 
-  /** The record, in memory that does not change after this turn. */
+  /** Returns the record in memory that remains valid after the current tick. */
   copy(): Record {
     const row = this.row;
     return row === undefined ? emptyRecord : recordOf(unborrowed(row), this.flushStamp);
   }
 
-  /** As `stateOf` the record; a copy. */
+  /** A copy of the record's encoded causal state, as `stateOf` would return it. */
   get state(): Buffer {
     const row = this.row;
     if (row === undefined) return nothingHeld;
@@ -114,7 +120,7 @@ function recordOf(row: Buffer, flushStamp: Stamp): Record {
 
 const winnerView = newWinnerView();
 
-/** The state of the empty record: no actors. */
+/** The encoded causal state of the empty record: an actor count of zero. */
 const nothingHeld: Buffer = Buffer.of(0);
 
 export class CurrentRow extends HeldRow implements Current {
@@ -123,20 +129,20 @@ export class CurrentRow extends HeldRow implements Current {
   readonly #issuers: Issuers;
   #mine: Mine | undefined;
 
-  /** `row` is a view for this turn. */
+  /** `row` is a borrowed buffer, valid only during the current tick. */
   constructor(row: Buffer | undefined, flushStamp: Stamp, nowMs: number, issuers: Issuers) {
     super(row, flushStamp);
     this.nowMs = nowMs;
     this.#issuers = issuers;
   }
 
-  /** The epoch and actors of this node for the key, after the dot was drawn. */
+  /** This node's epoch and actors for the key, including any actor added by `issue`. */
   get mine(): Mine {
     this.#mine ??= this.row === undefined ? noActors : readMine(this.row);
     return this.#mine;
   }
 
-  /** See `collectionShownIn`. */
+  /** See `visibleCollectionKind`. */
   get collectionShown(): number {
     const { row } = this;
     return row === undefined ? 0 : collectionShownIn(row, this.flushStamp, this.nowMs);
@@ -146,7 +152,7 @@ export class CurrentRow extends HeldRow implements Current {
     return this.issueFor(this, context);
   }
 
-  /** The same for a record that has been changed since it was read from here. */
+  /** Like `issue`, for a record that has been modified since it was read from this row. */
   issueFor(held: Pick<Current, 'vv' | 'record'>, context: VersionVector): Dot {
     const { actors, clock } = this.#issuers;
     const stamp = clock.tick(this.nowMs);

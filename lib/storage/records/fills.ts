@@ -1,12 +1,12 @@
 /**
- * A fill is a set of crates (model/collections/crates.ts) that make up a collection together. They are
- * written ahead, in as many steps as it takes, and count once the record of their key names them.
- * So a collection of any size is replaced by one small write.
+ * A base snapshot stores a whole collection as a set of chunks (model/collections/crates.ts). The
+ * chunks are written in advance, in any number of batches, and take effect once the collection's
+ * metadata record references them. One small write thus replaces a collection of any size.
  *
- * A fill is named by the dot of all its crates. Its actor is none that writes elements: what has
- * been seen of those says nothing about crates that do not count yet.
+ * A snapshot is identified by the dot that all its chunks share. It uses a different actor from
+ * element writes, so a version vector of elements never covers chunks that are not referenced yet.
  *
- *   value of a key with elements = kind u8 | dot of each fill
+ *   value of a metadata record = kind u8 | dot of each snapshot
  */
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
@@ -28,7 +28,10 @@ export function collectionValue(kind: number, fills: readonly Dot[]): Buffer {
   return value;
 }
 
-/** The fills of a key that count. Two sides of a split may each have named one. */
+/**
+ * Returns the dots of a collection's active base snapshots. There can be several if both sides of a
+ * network partition wrote one.
+ */
 export function fillsIn({ vv, siblings }: Record): VersionVector {
   const fills: Dot[] = [];
   for (const { kind, bytes } of siblings) {
@@ -39,14 +42,14 @@ export function fillsIn({ vv, siblings }: Record): VersionVector {
   return makeVersionVector(fills.filter((fill) => !covered(vv, fill)));
 }
 
-/** Whether the crate with this storage key is of one of these fills. */
+/** True if the chunk with this storage key belongs to one of the snapshots. */
 export function isNamed(fills: VersionVector, crateKey: Buffer, headBytes?: number): boolean {
   if (fills.length === 0) return false;
   const fill = fillOf(crateKey, headBytes);
   return fills.some((one) => compareDots(one, fill) === 0);
 }
 
-/** The actor of the fills of a node whose elements have this one. */
+/** Derives a node's snapshot actor from its element actor. */
 export function fillActor(elements: Actor): Actor {
   return elements % 2 === 0 ? elements + 1 : elements - 1;
 }

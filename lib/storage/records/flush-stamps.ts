@@ -1,19 +1,22 @@
 /**
- * FLUSHDB by stamp: one number per database hides every sibling whose order is not above it, at
- * once and whatever the size; space is reclaimed behind. `reclaimed` remembers up to which flush
- * that has been done, so that a restart goes on with it. The stamps of a database only rise, so
- * nodes agree whatever the order in which they hear of flushes.
+ * FLUSHDB stores one timestamp per database, which instantly hides every sibling ordered at or
+ * before it. Disk space is reclaimed in the background, and the `reclaimed` row records the last
+ * flush that was cleaned up so that the work resumes after a restart. Flush timestamps only
+ * increase, so nodes converge regardless of the order in which they learn of flushes.
  *
  *   stored form = 7 bytes per database
  */
 import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 
-/** The stamps in force, which are kept twice, and those whose space has been reclaimed. */
+/**
+ * Metadata row names for the current flush timestamps (stored twice) and for the flushes already
+ * reclaimed.
+ */
 export const flushMetaName = 'flush';
 export const reclaimedMetaName = 'reclaimed';
 
-/** A database number is one byte of a stored key. */
+/** The database number must fit in one byte of a storage key. */
 export const databasesMax = 256;
 
 export class FlushStamps {
@@ -39,26 +42,26 @@ export class FlushStamps {
     return this.#stamps[db] ?? 0;
   }
 
-  /** Adds a flush of some databases at `stamp`; later flushes stay. */
+  /** Returns the timestamps after a flush of `dbs` at `timestamp`. Later flushes are preserved. */
   raise(dbs: readonly number[], stamp: Stamp): FlushStamps {
     const length = Math.min(Math.max(-1, ...dbs) + 1, databasesMax);
     const raised = Array.from({ length }, (_, db) => (dbs.includes(db) ? stamp : 0));
     return this.join(new FlushStamps(raised));
   }
 
-  /** The later stamp for each database; `this` if `other` has nothing new. */
+  /** Returns the per-database maximum, or `this` if `other` has nothing newer. */
   join(other: FlushStamps): FlushStamps {
     if (!other.isAheadOf(this)) return this;
     const length = Math.max(this.#stamps.length, other.#stamps.length);
     return new FlushStamps(Array.from({ length }, (_, db) => Math.max(this.of(db), other.of(db))));
   }
 
-  /** True if some database of `this` has been flushed later than `other` knows. */
+  /** True if any database has a later flush timestamp here than in `other`. */
   isAheadOf(other: FlushStamps): boolean {
     return this.#stamps.some((stamp, db) => stamp > other.of(db));
   }
 
-  /** The stamps up to the last database that was ever flushed. */
+  /** Returns the timestamps by database, without trailing zeros. */
   toArray(): readonly Stamp[] {
     return this.#stamps.slice(0, this.#stamps.findLastIndex((stamp) => stamp > 0) + 1);
   }

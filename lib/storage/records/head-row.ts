@@ -1,4 +1,4 @@
-/** What the row of a key says about its elements. */
+/** Reads collection metadata from a key's stored row, usually without decoding the record. */
 import { stampBytes } from '../../base/bytes.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, kindMask, newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
@@ -9,8 +9,8 @@ import { fillsIn } from './fills.ts';
 import { readRecord, recordStart, versionVectorIn } from './stored-record.ts';
 
 /**
- * The code of the collection that the key shows, or did before it expired; 0: none. Called for
- * every write, so the usual row is not decoded.
+ * Returns the collection kind code of the winning sibling, even if it has expired, or 0 if it is
+ * not a collection. This runs on every write, so the common case avoids decoding.
  */
 export function collectionIn(row: Buffer): number {
   const at = recordStart(row);
@@ -28,8 +28,8 @@ export function collectionIn(row: Buffer): number {
 }
 
 /**
- * The code of the collection that readers are shown; 0: they are shown something else or nothing,
- * or the row has to be decoded to tell.
+ * Returns the kind code of the collection that readers see. Returns 0 if they see no collection, or
+ * if the row must be decoded to find out.
  */
 export function collectionShownIn(row: Buffer, flushStamp: Stamp, nowMs: number): number {
   const code = collectionIn(row);
@@ -38,7 +38,7 @@ export function collectionShownIn(row: Buffer, flushStamp: Stamp, nowMs: number)
   return order > flushStamp && !isExpired(expireAtMs, nowMs) ? code : 0;
 }
 
-/** See `fillsIn`. The usual row is not decoded. */
+/** Like `activeSnapshots`, but takes a stored row and usually avoids decoding it. */
 export function fillsOf(row: Buffer): VersionVector {
   if (collectionIn(row) === 0) return nothingSeen;
   const { siblings, valueStart, valueEnd } = winnerView;
@@ -46,31 +46,43 @@ export function fillsOf(row: Buffer): VersionVector {
   return fillsIn(readRecord(row));
 }
 
-/** Whether the key has several values, of writes that have not seen each other. */
+/** True if the key has more than one concurrent value. */
 export function hasSiblings(row: Buffer): boolean {
   return peekWinner(row, recordStart(row), winnerView).siblings > 1;
 }
 
-/** Whether the key still has the collection that it had, whatever its expiry is by now. */
+/**
+ * True if both rows describe the same generation of a collection. Changing the TTL does not start a
+ * new generation.
+ */
 export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
   if (row === undefined || collectionIn(row) === 0) return false;
   const { order } = peekWinner(row, recordStart(row), winnerView);
   return peekWinner(before, recordStart(before), winnerView).order === order;
 }
 
-/** Whether the row of a key has seen all that the row of an element has since this flush. */
+/**
+ * True if every write to the element is covered by the metadata row's version vector or hidden by
+ * the flush timestamp.
+ */
 export function covers(head: Buffer, element: Buffer, flushStamp: Stamp = 0): boolean {
   const vv = versionVectorIn(head);
   return versionVectorIn(element).every((dot) => dot.stamp <= flushStamp || covered(vv, dot));
 }
 
-/** Whether the key has come to cover writes other than the one that it shows. */
+/**
+ * True if the version vector has advanced since `before` for any actor other than that of the
+ * winning sibling.
+ */
 export function coversMore(before: Buffer, row: Buffer): boolean {
   const { dotActor: own } = peekWinner(row, recordStart(row), winnerView);
   const known = versionVectorIn(before);
   return versionVectorIn(row).some((dot) => dot.actor !== own && !covered(known, dot));
 }
 
-/** Format, two counts of one byte, place and stamp of the sibling. */
+/**
+ * Offset of a sole sibling's kind byte, not counting the version vector: format, two one-byte
+ * counts, actor index and timestamp.
+ */
 const soleKindAt = 3 + 1 + stampBytes;
 const winnerView = newWinnerView();

@@ -1,6 +1,6 @@
 /**
- * Merges records from peers into those held here, without a new dot. Incoming records are borrowed
- * for the call, and copied if the held row must first be read from the disk.
+ * Merges records received from peers into local records without creating a new dot. Incoming
+ * records use borrowed buffers, and are copied only if the local row must first be read from disk.
  */
 import { own } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
@@ -12,7 +12,10 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 
-/** Runs `use`, which calls `take` once: in this turn it gets the record, later a copy. */
+/**
+ * Runs `use`, which must call `take` once. A synchronous call gets the borrowed record; a later
+ * call gets a copy.
+ */
 export function borrowing<T>(incoming: Record, use: (take: () => Record) => Later<T>): Later<T> {
   let held = incoming;
   let taken = false;
@@ -28,7 +31,7 @@ function ownRecord({ vv, siblings }: Record): Record {
   return { vv, siblings: siblings.map((sibling) => ({ ...sibling, bytes: own(sibling.bytes) })) };
 }
 
-/** The merged record; undefined: `incoming` has nothing new. */
+/** Returns the merged record, or undefined if `incoming` adds nothing. */
 export function mergeInto(
   held: { readonly vv: VersionVector; readonly record: Record },
   incoming: Record,
@@ -39,17 +42,17 @@ export function mergeInto(
 }
 
 /**
- * True of the usual replicated write: it has seen all that is held and each of its values is new,
- * so what is held need not be decoded. Without the second, a value that was superseded here by a
- * delete without a dot would come back.
+ * True if the incoming record dominates the local version vector and all its siblings are new. This
+ * is the common case in replication, and the local record then need not be decoded. Without the
+ * second condition, a value removed locally by a delete without a dot would be resurrected.
  */
 export function supersedes({ vv, siblings }: Record, held: VersionVector): boolean {
   return compareVersions(held, vv) === 'before' && siblings.every(({ dot }) => !covered(held, dot));
 }
 
 /**
- * The record that the sender is told. If all its values come from `incoming`, they are used as they
- * are; otherwise all are copied, because held values are views of this turn.
+ * Builds the merged record to return to the sender. Reuses the siblings of `incoming` if they are
+ * the same; otherwise copies the values, because local buffers are valid only during this tick.
  */
 export function answerTo(incoming: Record, held: Record): Record {
   const { siblings } = incoming;

@@ -1,6 +1,6 @@
 /**
- * The place of a record: its slot, its keyed hash, and its key in the storage. The elements of a
- * collection lie behind the key that they belong to, and share its slot and `hash32`.
+ * A `RecordKey` identifies a record by its database, slot, keyed hash and storage key. Collection
+ * elements sort directly after their parent key and share its slot and `hash32`.
  */
 
 import type { ByteReader } from '../../base/byte-reader.ts';
@@ -24,14 +24,17 @@ export class Place {
   readonly slot: number;
   readonly hash32: number;
   readonly storageKey: Buffer;
-  /** What finds the record in memory; as `hash32`, but different for each element of a key. */
+  /**
+   * Hash for in-memory lookups. It equals `hash32` for a top-level key and differs for each
+   * element.
+   */
   readonly memoryHash: number;
   readonly isElement: boolean;
-  /** Its name was made up just now, so nothing can be stored there. */
+  /** True if the element name was just generated, so no row can exist for it yet. */
   readonly isNew: boolean;
-  /** The key that an element belongs to, if that was at hand. */
+  /** For an element, the cached key of its collection. */
   head: Place | undefined;
-  /** The collection in memory that has the change of this element already. */
+  /** The cached collection to which this element's change has already been applied. */
   changedIn: object | undefined;
   #id: string | undefined;
 
@@ -52,7 +55,7 @@ export class Place {
     this.memoryHash = elementHash ?? hash32;
   }
 
-  /** Whether it is that of this client's key. */
+  /** True if this identifies the given top-level client key. */
   isOf(db: number, key: Buffer): boolean {
     const { storageKey } = this;
     const { length } = storageKey;
@@ -60,12 +63,12 @@ export class Place {
     return this.db === db && this.key.equals(key) && !this.isElement;
   }
 
-  /** The client's name of the key, also if this is an element of it. */
+  /** The client-visible key name. For an element, this is the name of its collection. */
   get key(): Buffer {
     return parseDataKey(this.storageKey).key;
   }
 
-  /** Stands for the storage key in Maps. */
+  /** A string form of the storage key, for use in Maps. */
   get id(): string {
     this.#id ??= hashableKey(this.storageKey);
     return this.#id;
@@ -73,8 +76,8 @@ export class Place {
 }
 
 /**
- * Makes places. The hash is keyed by the ring key, so that clients cannot cause collisions on
- * purpose.
+ * Maps client keys to `RecordKey`s. The hash is keyed with the ring's secret so that clients cannot
+ * force collisions.
  */
 export class Locator {
   readonly #k0: number;
@@ -82,7 +85,7 @@ export class Locator {
   #ahead: readonly Buffer[] = [];
   #aheadHashes = new Uint32Array(0);
   #aheadAt = 0;
-  /** Requests on one key come in runs. */
+  /** The last result, cached because consecutive requests often use the same key. */
   #last: Place | undefined;
 
   constructor(ringKey: Buffer) {
@@ -90,7 +93,7 @@ export class Locator {
     this.#k1 = ringKey.readUInt32LE(4);
   }
 
-  /** `key` is borrowed. */
+  /** Returns the `RecordKey` for a client key. `key` may be a borrowed buffer. */
   locate(db: number, key: Buffer): Place {
     const last = this.#last;
     if (last?.isOf(db, key) === true) {
@@ -103,7 +106,7 @@ export class Locator {
     return this.#last;
   }
 
-  /** As `locate`; `element`: the place of this element of the key. */
+  /** Like `locate`, but returns the key of `element` within the collection if one is given. */
   locateIn(db: number, key: Buffer, element: Element | undefined): Place {
     const head = this.locate(db, key);
     return element === undefined ? head : placeOfElement(head, element.kind, element.name);
@@ -119,7 +122,7 @@ export class Locator {
     return hashes;
   }
 
-  /** The `hash32` of its place. */
+  /** Returns the `hash32` of a client key. */
   hashOf(key: Buffer): number {
     const at = this.#aheadAt;
     if (this.#ahead[at] !== key) return this.#hash(key);
@@ -139,12 +142,15 @@ export function placeOfStorageKey(storageKey: Buffer): Place {
   return new Place(db, slot, hash32, storageKey, elementHash(hash32, storageKey, headBytes));
 }
 
-/** To be kept for any time: the bytes of others lie in a page with those of many operations. */
+/**
+ * Copies a record key for long-term use. The original would pin a pooled buffer shared with many
+ * other operations.
+ */
 export function lastingPlace({ storageKey }: Place): Place {
   return placeOfStorageKey(own(storageKey));
 }
 
-/** An element of the key at `head`. `name`: as in `elementKey`. */
+/** Returns the record key of an element of collection `meta`. See `elementKey` for `name`. */
 export function placeOfElement(
   head: Place,
   kind: ElementKind,
@@ -154,7 +160,7 @@ export function placeOfElement(
   return placeBehind(head, elementKey(head.storageKey, kind, name), isNew);
 }
 
-/** Of a storage key that goes on behind that of `head`, whatever with. */
+/** Returns the record key for an element or chunk whose storage key extends that of `meta`. */
 export function placeBehind(head: Place, key: Buffer, isNew = false): Place {
   const { db, slot, hash32 } = head;
   const hash = elementHash(hash32, key, head.storageKey.length);
@@ -163,19 +169,19 @@ export function placeBehind(head: Place, key: Buffer, isNew = false): Place {
   return place;
 }
 
-/** A new crate of the key at `head`. */
+/** Returns the record key for a new snapshot chunk of collection `meta`. */
 export function placeOfCrate(head: Place, fill: Dot, index: number): Place {
   return placeBehind(head, crateKey(head.storageKey, fill, index), true);
 }
 
-/** The key that an element belongs to. */
+/** Returns the key of the collection that contains the element. */
 export function headPlaceOf(element: Place): Place {
   const { db, slot, hash32, storageKey } = element;
   element.head ??= new Place(db, slot, hash32, view(storageKey, 0, headBytesOf(storageKey)));
   return element.head;
 }
 
-/** The id of a key, for its elements too. */
+/** Returns the ID of the top-level key, which for an element is its collection. */
 export function keyIdOf(place: Place): string {
   return place.isElement ? headPlaceOf(place).id : place.id;
 }
@@ -188,26 +194,25 @@ export function isElementOf({ isElement, storageKey }: Place, head: Place): bool
 
 const elementSalt = 0x5bd1e995;
 
-/** Clients do not know the hash of the key, so they cannot cause collisions on purpose. */
+/**
+ * Seeded with the parent key's hash, which clients do not know, so they cannot force collisions.
+ */
 function elementHash(hash32: number, key: Buffer, headBytes: number): number {
   return halfSipHash(hash32, elementSalt, key, headBytes);
 }
 
-/**
- * Reads a place from a message: the length of the storage key, then the key. The place owns its
- * bytes.
- */
+/** Reads a length-prefixed storage key from a peer message, copying its bytes. */
 export function readPlace(reader: ByteReader): Place {
   return placeNamed(reader, reader.copy(reader.varint()));
 }
 
-/** As `readPlace`, but the place borrows the bytes. */
+/** Like `readRecordKey`, but borrows the message's buffer instead of copying. */
 export function viewPlace(reader: ByteReader): Place {
   return placeNamed(reader, reader.bytes(reader.varint()));
 }
 
 function placeNamed(reader: ByteReader, storageKey: Buffer): Place {
   const place = placeOfStorageKey(storageKey);
-  if (place.slot >= slotCount) throw reader.error('names no slot');
+  if (place.slot >= slotCount) throw reader.error('has an invalid slot number');
   return place;
 }

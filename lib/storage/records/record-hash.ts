@@ -1,11 +1,12 @@
 /**
- * Computes what a stored row adds to its leaf of the hash tree: a 64-bit hash of the record's
- * place, version vector and dots, keyed by the ring key. Two replicas that hold equal states get
- * equal hashes, whatever else they keep beside the record. Expiry does not change the hash, and
- * flushed records have none, so neither makes replicas differ.
+ * Computes a record's contribution to its Merkle tree leaf: a 64-bit hash of its location, version
+ * vector and dots, keyed with the ring's secret. Replicas with the same causal state get the same
+ * hash regardless of their local metadata. Expiry does not change the hash and flushed records have
+ * none, so neither makes replicas appear to diverge.
  *
- * A leaf is the XOR of its records, so two equal hashes would hide each other. Dots tell records
- * apart, but all crates of a fill have the same: of those the number is hashed too.
+ * A leaf is the XOR of its records' hashes, so equal hashes would cancel out. Dots normally make
+ * records distinct, but all chunks of a base snapshot share one dot, so the chunk index is hashed
+ * too.
  */
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
 import { peekState, stateBytes } from '../../model/causal/record-codec.ts';
@@ -14,15 +15,15 @@ import { crateNumberBytes, isCrate } from '../engine/element-keys.ts';
 import { bodyEnd } from '../engine/row.ts';
 import { recordStart } from './stored-record.ts';
 
-/** Slot, hash32 and database, behind the family byte of a storage key. */
+/** Byte range of the slot, hash32 and database in a storage key. */
 const placeFrom = 1;
 const placeTo = 8;
 const placeBytes = placeTo - placeFrom;
-/** Room for the usual record; it grows for longer ones. */
+/** Initial size of the scratch buffer. It grows for larger records. */
 const usualBytes = 512;
 
 export class RecordHash implements Hash64 {
-  /** The hash of the latest row; both halves are 0 if there is no record. */
+  /** Result of the last `compute` call. Both halves are 0 if there is no record. */
   low = 0;
   high = 0;
   readonly #key: Hash64;
@@ -32,7 +33,7 @@ export class RecordHash implements Hash64 {
     this.#key = { low: ringKey.readInt32LE(8), high: ringKey.readInt32LE(12) };
   }
 
-  /** `row` is sealed and sound. */
+  /** Hashes a stored row, whose checksum must already be verified. */
   take(storageKey: Buffer, row: Buffer, flushStamp: Stamp): this {
     const start = recordStart(row);
     const bytesMost = placeBytes + crateNumberBytes + bodyEnd(row) - start;
@@ -45,13 +46,16 @@ export class RecordHash implements Hash64 {
     return this;
   }
 
-  /** Answers how many bytes it has added. */
+  /**
+   * Appends the chunk index to the hash input if the key is a chunk key. Returns the number of
+   * bytes added.
+   */
   #addNumber(storageKey: Buffer, at: number): number {
     if (!isCrate(storageKey)) return 0;
     return storageKey.copy(this.#scratch, at, storageKey.length - crateNumberBytes);
   }
 
-  /** Values are not hashed, so a long row usually needs no more room than others. */
+  /** Grows the scratch buffer if needed. Values are not hashed, so even large rows usually fit. */
   #makeRoom(row: Buffer, start: number): void {
     const bytes = placeBytes + crateNumberBytes + stateBytes(row, start);
     if (bytes > this.#scratch.length) this.#scratch = Buffer.alloc(bytes * 2);

@@ -1,37 +1,48 @@
-/** How a record counts. Every row says it by itself (stored-record.ts). */
+/**
+ * Record states, which determine how a record is counted and when it is cleaned up. Every row
+ * stores its state (stored-record.ts).
+ */
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { liveSiblings, winner } from '../../model/causal/visible.ts';
 
-/** As they are stored: append only. */
+/** These codes are stored on disk. Add new ones, but never change existing ones. */
 export const standingCodes = {
-  /** A reader sees a value that never expires. */
+  /** The visible value has no TTL. */
   live: 0,
-  /** A reader sees a value, at least until `agendaAtMs`. */
+  /** The visible value has a TTL and lives at least until `dueAtMs`. */
   expiring: 1,
-  /** Nothing lives, at least one value has expired; the last one at `agendaAtMs`. */
+  /** No sibling is live and at least one has expired, the last at `dueAtMs`. */
   expired: 2,
-  /** Nothing lives, and nothing has expired; so since `agendaAtMs`. */
+  /** The record has had no live or expired values since `dueAtMs`. */
   deleted: 3,
-  /** A tombstone or an expired value wins over a live one, until `agendaAtMs` (0: for ever). */
+  /**
+   * A tombstone or expired value wins over a sibling that is live until `dueAtMs` (0 means
+   * forever).
+   */
   shadowed: 4,
-  /** A hint that counted toward W, so it is one of the copies that the client was promised. */
+  /** A hint that counted toward W, so an acknowledged write depends on it. */
   'load-bearing': 5,
-  /** A hint beyond W. Hints have been kept since `agendaAtMs`. */
+  /**
+   * A best-effort hint that did not count toward W. For all hints, `dueAtMs` is the creation time.
+   */
   courtesy: 6,
 } as const;
 export type Standing = keyof typeof standingCodes;
 export type HintKind = Extract<Standing, 'load-bearing' | 'courtesy'>;
 
-/** How a record counts, and when to look at it again. */
+/** A record's state and the time of its next cleanup check. */
 export interface Noted {
   readonly standing: Standing;
-  /** Wall clock, ms; 0 = no agenda row. Hints never have one. */
+  /**
+   * Wall-clock time of the record's cleanup index entry, or 0 if it has none. Hints are never
+   * indexed.
+   */
   readonly agendaAtMs: number;
 }
 
 const live: Noted = { standing: 'live', agendaAtMs: 0 };
 
-/** The bookkeeping of a live value that expires then; 0: never. */
+/** Returns the status of a live value that expires at `expireAtMs` (0 means never). */
 export function liveUntil(expireAtMs: number): Noted {
   return expireAtMs === 0 ? live : { standing: 'expiring', agendaAtMs: expireAtMs };
 }

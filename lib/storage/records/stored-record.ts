@@ -1,12 +1,13 @@
 /**
- * What a node stores beside a record of its own or a hint; it is local and never replicated:
+ * Encodes the row of a record or hint. Its header holds node-local metadata that is never
+ * replicated:
  *
- *   mine      the epoch and the actors under which this node writes the key (actor-rule.ts). They
- *             live with the record: a node that lost the record cannot use them again.
- *   standing  how the record counts (standing.ts) and which agenda row it has, so that every row
- *             says by itself what it contributes to the running totals
+ *   local actors  The epoch and actors under which this node writes the key (actor-rule.ts).
+ *                 They are stored with the record so that losing the record retires them.
+ *   status        The record state (standing.ts) and cleanup time, so that the row alone
+ *                 determines its contribution to the counters and the cleanup index.
  *
- *   body = standing u8 | agenda instant u48 | epoch u48 | actors n u8 | n times u48
+ *   body = state u8 | cleanup time u48 | epoch u48 | actors n u8 | n times u48
  *        | record (causal/record-codec)
  */
 import { assert } from '../../base/assert.ts';
@@ -70,7 +71,7 @@ function writeStored(target: Buffer, offset: number, stored: StoredRecord): numb
   return writeRecord(target, at, stored.record);
 }
 
-/** The whole row under its key. */
+/** Encodes a record and its local metadata as a checksummed row. */
 export function sealStored(key: Buffer, stored: StoredRecord, crc32: Crc32): Buffer {
   const row = newRow(storedBytes(stored));
   writeStored(row, bodyStart, stored);
@@ -78,7 +79,9 @@ export function sealStored(key: Buffer, stored: StoredRecord, crc32: Crc32): Buf
   return row;
 }
 
-/** The row of a record in its stored form; epoch and actors stay as in the previous row. */
+/**
+ * Builds a row from an already encoded record, keeping the epoch and actors of the previous row.
+ */
 export function sealEncoded(
   key: Buffer,
   record: Buffer,
@@ -96,8 +99,8 @@ export function sealEncoded(
 }
 
 /**
- * The place of this node's first actor for the key (`placeOfActor`); -1 if it has none, or the
- * record must be decoded.
+ * Returns the version vector index of this node's first actor for the key (see `placeOfActor`), or
+ * -1 if there is none or the record must be decoded.
  */
 export function placeOfWriter(row: Buffer, last: Stamp): number {
   if (row[bodyStart + actorCountAt] === 0) return -1;
@@ -109,7 +112,7 @@ export function epochOf(row: Buffer): number {
   return readU48(row, bodyStart + epochAt);
 }
 
-/** The row of a plain write over `previous`; epoch and actors stay as they are. */
+/** Builds the row for a plain write that replaces `previous`, keeping its epoch and actors. */
 export function sealSuccessor(
   key: Buffer,
   previous: Buffer,
@@ -132,10 +135,10 @@ function startRow(row: Buffer, noted: Noted, previous: Buffer, recordAt: number)
   for (let at = bodyStart + epochAt; at < recordAt; at += 1) row[at] = previous[at] as number;
 }
 
-/** The beginning of a row without an epoch and actors. */
+/** A row header with no epoch and no actors. */
 const noBookkeeping: Buffer = Buffer.alloc(bodyStart + headBytes);
 
-/** A sealed row; values of the record are views of it. */
+/** Decodes a stored row. The record's values share memory with `row`. */
 export function readStored(row: Buffer): StoredRecord {
   const { standing, agendaAtMs } = readStanding(row);
   return { standing, agendaAtMs, mine: readMine(row), record: readRecord(row) };
@@ -149,7 +152,7 @@ export function versionVectorIn(row: Buffer): VersionVector {
   return decodeVersionVector(row, recordStart(row));
 }
 
-/** The highest stamp that the record has seen. */
+/** Returns the highest timestamp in the row's version vector. */
 export function newestStampIn(row: Buffer): Stamp {
   let newest = 0;
   for (const { stamp } of versionVectorIn(row)) newest = Math.max(newest, stamp);
@@ -159,7 +162,7 @@ export function newestStampIn(row: Buffer): Stamp {
 export function readMine(row: Buffer): Mine {
   const epoch = epochOf(row);
   const first = bodyStart + headBytes;
-  // The usual record has one, and an array that grows begins with room for many.
+  // Most records have one actor, and a literal avoids the spare capacity that `push` allocates.
   if (row[bodyStart + actorCountAt] === 1) return { epoch, actors: [readU48(row, first)] };
   const actors: number[] = [];
   const recordAt = recordStart(row);
@@ -171,11 +174,11 @@ export function readStanding(row: Buffer): Noted {
   const code = row[bodyStart] as number;
   if (code === standingCodes.live) return live;
   const standing = standings[code];
-  assert(standing !== undefined, 'a checked row has a known standing');
+  assert(standing !== undefined, 'a verified row must have a known record state');
   return { standing, agendaAtMs: readU48(row, bodyStart + 1) };
 }
 
-/** The record of a sealed row in its stored form: a view. */
+/** Returns the encoded record within a row, without copying. */
 export function recordIn(row: Buffer): Buffer {
   return view(row, recordStart(row), bodyEnd(row));
 }
@@ -186,24 +189,24 @@ export function recordStart(row: Buffer): number {
 }
 
 /**
- * Whether all that the record has seen is one write, named by this node, whose value expires: its
- * actor was drawn for it.
+ * True if the record's entire history is a single write with a TTL, made by this node under an
+ * actor created for that write.
  */
 export function isOnlyWrite(row: Buffer): boolean {
   const dot = soleDot(recordIn(row));
   return dot !== undefined && dot.actor === actorFor(dot.stamp, epochOf(row));
 }
 
-/** Whether the row of an element shows something. */
+/** True if the element's row exists and is not marked as deleted or expired. */
 export function isAlive(row: Buffer | undefined): boolean {
   return row !== undefined && !isOver(readStanding(row).standing);
 }
 
-/** Whether the record of a row has no live value left, by this clock. */
+/** True if the row has no live value at `nowMs`. */
 export function isDead(row: Buffer, nowMs: number): boolean {
   const { standing, agendaAtMs } = readStanding(row);
   if (standing === 'deleted') return true;
-  // A clock that has stepped back shows an expired value again.
+  // An expired value becomes visible again if the clock steps back.
   if (!isExpired(agendaAtMs, nowMs)) return false;
   if (standing === 'expired') return true;
   return isOver(standingOf(readRecord(row), nowMs).standing);

@@ -1,7 +1,7 @@
 /**
- * The running counts that travel with every batch (storage/engine/store.ts), so that DBSIZE never scans:
- * live keys and those among them with an expiry, per database, the records that only wait to be
- * reaped, and the hints. The numbers of the tallies are stored: append only.
+ * Counters persisted with every batch (storage/engine/store.ts) so that DBSIZE never needs a scan:
+ * live keys and keys with a TTL per database, dead records awaiting purge, and hints. Counter
+ * indexes are stored on disk and must never change.
  */
 import { peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -14,13 +14,16 @@ export const tallyDeleted = 1024;
 export const tallyExpired = 1025;
 export const tallyHints = 1026;
 export const tallyLoadBearing = 1027;
-/** The tally of bytes of hints, keys and rows. */
+/** Total size of all hints, including their keys. */
 export const tallyHintBytes = 1028;
 
 export const tallyLive = (db: number): number => db * 2;
 export const tallyExpiring = (db: number): number => db * 2 + 1;
 
-/** The tallies to which a record adds 1; `shadowed` and flushed records (undefined) add to none. */
+/**
+ * Returns the counters that a record in this state increments. Shadowed and flushed (undefined)
+ * records increment none.
+ */
 export function tallied(db: number, standing: Standing | undefined): readonly number[] {
   switch (standing) {
     case 'live':
@@ -36,7 +39,7 @@ export function tallied(db: number, standing: Standing | undefined): readonly nu
   }
 }
 
-/** How the stored row of a record counts once `flushStamp` is in force. */
+/** Returns the state in which a row is counted, or undefined if the flush timestamp hides it. */
 export function countedAs(row: Buffer, flushStamp: Stamp, view: WinnerView): Standing | undefined {
   const { standing } = readStanding(row);
   if (flushStamp === 0 || standing === 'deleted' || standing === 'expired') return standing;
@@ -44,7 +47,7 @@ export function countedAs(row: Buffer, flushStamp: Stamp, view: WinnerView): Sta
   return order > flushStamp ? standing : undefined;
 }
 
-/** An element is no key: only what waits to be forgotten counts. */
+/** Elements do not count as keys, so only dead elements awaiting purge are counted. */
 export function ofElement(standing: Standing | undefined): Standing | undefined {
   return standing === 'deleted' || standing === 'expired' ? standing : undefined;
 }
@@ -63,13 +66,16 @@ export function tallyChanges(
   ];
 }
 
-/** Counts a hint for the tallies. */
+/** Adds a hint to all applicable hint counters. */
 export function countHint(key: Buffer, row: Buffer, count: Count): void {
   countHintRow(key, row, count);
   if (readStanding(row).standing === 'load-bearing') count(tallyLoadBearing, 1);
 }
 
-/** Counts the row of a hint, corrupt or not: that it is pending, and its bytes. */
+/**
+ * Adds a hint to the count and size counters. This does not decode the row, so it works for corrupt
+ * hints.
+ */
 export function countHintRow(key: Buffer, row: Buffer, count: Count): void {
   count(tallyHints, 1);
   count(tallyHintBytes, hintBytes(key, row));

@@ -1,6 +1,6 @@
 /**
- * Finds the record of an agenda row. The row may be left over from a corrupt record that was
- * replaced without knowing its agenda row; then it is removed.
+ * Processes one cleanup index entry. An entry can be orphaned when a corrupt record, whose cleanup
+ * time is unreadable, is overwritten. Orphaned entries are deleted.
  */
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
@@ -12,7 +12,9 @@ import type { StoredRecord } from '../records/stored-record.ts';
 import type { Replica } from './replica.ts';
 import type { Deed } from './upkeep.ts';
 
-/** Calls `Upkeep.maintain` with `decide` for the record of the agenda row. */
+/**
+ * Runs `decide` through `RecordMaintenance.maintain` on the record that the index entry refers to.
+ */
 export async function attend(
   replica: Replica,
   store: Store,
@@ -30,7 +32,7 @@ export async function attend(
       return 'keep';
     });
   } catch (error) {
-    // A corrupt record can be neither judged nor forgotten.
+    // A corrupt record cannot be evaluated or purged, so only its index entry is deleted.
     if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
     await drop();
   }

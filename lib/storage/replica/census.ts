@@ -1,6 +1,6 @@
 /**
- * Recounts the tallies from the rows themselves, for the background check after an open: what each
- * data and hint row of one snapshot adds, under the flush stamps of that same snapshot.
+ * Recomputes the counters during the background integrity scan, from every data and hint row in a
+ * storage snapshot and the flush timestamps of the same snapshot.
  */
 import type { Later } from '../../base/later.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
@@ -23,12 +23,12 @@ export interface CensusParties {
   readonly follower: RecordFollower;
   readonly slotCounts: SlotCounts | undefined;
   readonly foundKeys: FoundKeys;
-  /** Settles once the follower is ready for records. */
+  /** Resolves once the record observer is ready to receive records. */
   readonly isReady: Later<unknown>;
   readonly store: Pick<Store, 'settled' | 'sound'>;
 }
 
-/** `snapshot` has been taken in this turn. */
+/** Starts a recount. Must be called in the tick in which `snapshot` was taken. */
 export async function census(
   snapshot: Snapshot,
   { filter, follower, slotCounts, foundKeys, isReady, store }: CensusParties,
@@ -68,7 +68,7 @@ export async function census(
   return { take, end };
 }
 
-/** Those of the first sound copy. */
+/** Reads the flush timestamps from the first intact copy in the snapshot. */
 async function stampsIn(snapshot: Snapshot, store: Pick<Store, 'sound'>): Promise<FlushStamps> {
   for (const key of copiesOf(flushMetaName).map(metaKey)) {
     const row = await snapshot.get(key);

@@ -1,6 +1,6 @@
 /**
- * Records whose version vector was long when they were written. A node that restarts and writes a
- * key again adds an actor to it. The owners may agree to forget actors that are gone
+ * Tracks records with long version vectors. A vector gains an actor when a restarted node writes
+ * the key again. The owners can later agree to prune retired actors
  * (replication/antientropy/reaper.ts).
  */
 
@@ -8,23 +8,25 @@ import type { Clock } from '../../base/runtime/ports.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { lastingPlace, type Place } from '../records/place.ts';
 
-/** Owners and fallbacks need no more actors than this at once. */
+/**
+ * Vectors up to this length are normal: a key's owners and fallbacks never need more active actors.
+ */
 const actorsUsual = 10;
-/** Records noted at once; others are found when they are written again. */
+/** Maximum number of queued records. Others are picked up on their next write. */
 const recordsMax = 10_000;
 
 export interface CrowdedRecord {
   readonly place: Place;
-  /** As it was when the record was noted. */
+  /** The version vector at the time the record was queued. */
   readonly vv: VersionVector;
   readonly atMs: number;
 }
 
 export class CrowdedRecords {
   readonly #clock: Clock;
-  /** By id, oldest first. */
+  /** Queued records by ID, oldest first. */
   readonly #noted = new Map<string, CrowdedRecord>();
-  /** Records that were taken, and when each may be noted again. */
+  /** Records returned by `take`, with the time at which each may be queued again. */
   readonly #taken = new Map<string, { readonly record: CrowdedRecord; readonly untilMs: number }>();
 
   constructor(clock: Clock) {
@@ -39,8 +41,8 @@ export class CrowdedRecords {
   }
 
   /**
-   * Takes out up to `count` records that were noted `ageMs` ago: actors that still write the key
-   * have done so since. They are not noted again for `forMs`.
+   * Dequeues up to `count` records queued at least `ageMs` ago, long enough for active actors to
+   * have written again. They cannot be requeued for `forMs`.
    */
   take(count: number, ageMs: number, forMs: number): readonly CrowdedRecord[] {
     const nowMs = this.#clock.monotonicMs();
@@ -58,7 +60,10 @@ export class CrowdedRecords {
     return records;
   }
 
-  /** What came of those that were taken lately is void: they may not be written again. */
+  /**
+   * Requeues recently taken records after their pruning was cancelled, since no later write may
+   * come to queue them.
+   */
   putBack(): void {
     for (const [id, { record }] of this.#taken) this.#noted.set(id, record);
     this.#taken.clear();

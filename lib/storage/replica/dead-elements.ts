@@ -1,11 +1,12 @@
 /**
- * Deleting a key of any size is one write; the rows of its elements are removed behind it. What the
- * version vector of the key covers cannot come back as long as the key remembers that, so each
- * replica removes them by itself, and forgets a dead key only once it has no elements left.
+ * Removes the element rows of deleted collections in the background; the delete itself is a single
+ * write. An element covered by its key's version vector cannot be resurrected while the key's
+ * record exists. Each replica therefore removes such rows independently, and purges a dead key only
+ * after all its elements.
  *
- * A key whose time is over covers nothing by that. Its elements stay until all owners have agreed
- * that it does (replication/antientropy/reaper.ts): else the next life of the key, begun by a node that has
- * removed them, would bring back those of an owner that has not.
+ * Expiry alone does not cover any elements. They remain until all owners agree to cover them
+ * (replication/antientropy/reaper.ts). Otherwise a node that had removed them could recreate the
+ * key and resurrect the elements still held by another owner.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
@@ -27,20 +28,26 @@ import type { Replica } from './replica.ts';
 import { pagesOf, type RowPage } from './rows/row-pages.ts';
 import { nonEmpty } from './rows/rows.ts';
 
-/** Rows that are judged in one turn. */
+/** Number of rows of one key examined per tick. */
 const pageRows = 250;
-/** The same for several keys together. */
+/** Number of rows examined at once across several keys. */
 const groupRows = 750;
-/** What a key without a list counts for among a thousand that are asked about. */
+/** Assumed row count, for concurrency limiting, of a key whose element names are not cached. */
 const unlistedRows = 50;
 
-/** How often to look for crates that were left, and how old those are. Copies take seconds. */
+/**
+ * Interval between sweeps for orphaned chunks, and their minimum age. Writing a snapshot takes only
+ * seconds.
+ */
 const leftMs = 3_600_000;
 
-/** What a removal has come to. `unfinished`: it has not looked at all rows. */
+/**
+ * Result of a cleanup: no rows remain (`empty`), some were kept (`others`), or not all were
+ * examined (`unfinished`).
+ */
 type Outcome = 'empty' | 'others' | 'unfinished';
 
-/** Asked between two pages. */
+/** Called between pages. Returning false stops the cleanup. */
 type GoesOn = () => Later<boolean>;
 
 export class DeadElements {
@@ -49,11 +56,11 @@ export class DeadElements {
   readonly #system: System;
   readonly #isAlone: () => boolean;
   readonly #long: LongRemovals;
-  /** For the keys that are to be forgotten, which come by the thousand. */
+  /** Limits concurrent work on keys being purged, which arrive by the thousand. */
   readonly #gate = new WeightedGate(groupRows);
-  /** Keys in which a long removal has left elements. */
+  /** Keys that still had elements after a bulk cleanup. */
   readonly #withOthers: Place[] = [];
-  /** Since the start. */
+  /** Number of element rows removed since startup. */
   removed = 0;
   #leftAtMs = 0;
 
@@ -67,14 +74,15 @@ export class DeadElements {
     });
   }
 
-  /** Ends the long removals. */
+  /** Stops the bulk cleanups. */
   stop(): Promise<void> {
     return this.#long.stop();
   }
 
   /**
-   * Removes those that keys have come to cover since the last time. `found`: told of a key that has
-   * elements which its delete or its string had not seen; and of one that is there without any.
+   * Removes the element rows that have been superseded since the last call. Calls `onInconsistent`
+   * for each deleted or string key that still has live elements, and for each collection that has
+   * none.
    */
   async removeAll(isStopped: () => boolean, found: (head: Place) => void): Promise<void> {
     const { elements } = this.#replica;
@@ -90,7 +98,7 @@ export class DeadElements {
     for (const head of this.#withOthers.splice(0)) await tell(head);
     for (const head of elements.takeHollow()) found(head);
     await this.#inGroups(elements.takeThinned(), isStopped, async (head) => {
-      // A node that is alone has kept no rows of elements that were removed.
+      // A single node deletes element rows immediately, so it has nothing to clean up here.
       if (!this.#isAlone()) await this.#removeFirst(head);
     });
     if (!isStopped()) await this.#removeLeft();
@@ -105,7 +113,10 @@ export class DeadElements {
     await done;
   }
 
-  /** Small keys share a commit: clients end them faster than one for each could follow. */
+  /**
+   * Groups small keys so that they share a commit. One commit per key could not keep up with client
+   * deletes.
+   */
   async #inGroups(
     heads: readonly Place[],
     isStopped: () => boolean,
@@ -125,8 +136,8 @@ export class DeadElements {
   }
 
   /**
-   * Removes crates that were written ahead so long ago that they will never count. All owners do it
-   * at the full hour: else anti-entropy would bring back to one what another still has.
+   * Removes old snapshot chunks that were never referenced. All owners do this on the hour, because
+   * anti-entropy would otherwise copy the chunks back.
    */
   async #removeLeft(): Promise<void> {
     const nowMs = this.#system.clock.wallMs();
@@ -153,7 +164,10 @@ export class DeadElements {
     }
   }
 
-  /** Removes the dead elements of a key. False: it has others, or so many that they go later. */
+  /**
+   * Removes a key's dead elements. Returns false if other elements remain or the work was deferred
+   * to a bulk cleanup.
+   */
   async removeOf(head: Place): Promise<boolean> {
     const remove = async (): Promise<boolean> =>
       !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
@@ -167,7 +181,7 @@ export class DeadElements {
     return count === 0 ? work() : this.#gate.run(Math.min(count, pageRows), work);
   }
 
-  /** Looks at as many rows as take a moment, and leaves the others to a long removal. */
+  /** Processes the first few pages and queues any remainder for bulk cleanup. */
   async #removeFirst(head: Place): Promise<Outcome> {
     let pages = 0;
     const outcome = await this.#removeWhile(head, () => {
@@ -210,7 +224,7 @@ export class DeadElements {
     return outcome;
   }
 
-  /** The element rows of a key. Once all are read, the key has a list, if there is room. */
+  /** Yields a key's element rows from storage, and caches their names if they fit. */
   async *#pagesOf(head: Place): AsyncGenerator<RowPage, void, void> {
     const learnt = this.#replica.rows.lists.learn(head);
     await this.#store.readable();
@@ -220,7 +234,7 @@ export class DeadElements {
     }
   }
 
-  /** Without the rows that live as they were read: those need not be read once more. */
+  /** Filters out the rows that are evidently still live, so that they need not be read again. */
   #mayBeOver(head: Place, page: readonly Put[]): readonly Put[] {
     const row = this.#replica.rows.find(head);
     if (row === undefined || row.length === 0) return page;
@@ -232,8 +246,8 @@ export class DeadElements {
   }
 
   /**
-   * What the elements of a key have seen, dead or alive; without those in crates, which may be
-   * written ahead for its next life.
+   * Returns the joined version vector of a key's live and dead elements. Chunks are excluded
+   * because they may be staged for the key's next generation.
    */
   seenBelow(head: Place): Promise<VersionVector> {
     return this.#inTurn(head, () => this.#readSeen(head));
@@ -253,7 +267,7 @@ export class DeadElements {
     return seen;
   }
 
-  /** How many of the elements are gone. */
+  /** Deletes the dead rows among the given elements and returns how many are gone. */
   async #remove(head: Place, places: readonly Place[]): Promise<number> {
     const nowMs = this.#system.clock.wallMs();
     try {
@@ -273,14 +287,15 @@ export class DeadElements {
     }
   }
 
-  /** The name of a row may have been learnt after the row had gone. */
+  /** Drops a stale cached name. A scan can add a name after its row has been deleted. */
   #unlist(element: Place): void {
     const { rows } = this.#replica;
     if (rows.pendingOf(element) === undefined) rows.lists.remove(element);
   }
 
   /**
-   * Where no other node can mend them, those of a deleted key go as well. False: there are none.
+   * On a single node, where no replica can repair them, deletes the corrupt element rows of a dead
+   * key. Returns true if any were deleted.
    */
   async #dropCorrupt(head: Place, places: readonly Place[]): Promise<boolean> {
     if (!this.#isAlone()) return false;
@@ -301,8 +316,8 @@ function seenIn(rows: readonly Put[]): VersionVector {
 }
 
 /**
- * Whether the row of the key knows all that there is to know of the element. `endsAll`: the key is
- * dead, and no other node has any of its elements.
+ * True if the metadata row supersedes the element's row, so that it can be deleted. `endsAll` means
+ * that the key is dead and no other node holds its elements.
  */
 function isOver(
   head: Buffer | undefined,

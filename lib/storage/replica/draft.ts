@@ -1,6 +1,7 @@
 /**
- * One key in a unit of work: the stored record, and the changes of the unit so far. Valid for one
- * turn, in which the unit decides and gives all changes to `Drafts.commit`.
+ * A key within a transaction: its stored record plus the transaction's uncommitted changes. It is
+ * valid for a single tick, in which the transaction executes and passes its changes to
+ * `RecordStaging.commit`.
  */
 import { assert } from '../../base/assert.ts';
 import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
@@ -13,22 +14,22 @@ import { collectionIn } from '../records/head-row.ts';
 import type { Place } from '../records/place.ts';
 import { Collection } from './collections/collection.ts';
 
-/** A stored record, and the source of dots for its key (`CurrentRow`). */
+/** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
 export interface StoredKey extends Current {
   readonly mine: Mine;
-  /** What can be told without decoding the record, if anything: see `CurrentRow`. */
+  /** Optional shortcuts that avoid decoding the record. See `CurrentRow`. */
   readonly collectionShown?: number;
   readonly soleDot?: Dot | undefined;
   issueFor(held: Pick<Current, 'vv' | 'record'>, context: VersionVector): Dot;
 }
 
 /**
- * Takes up a key. undefined: its row has to be loaded first. `flushedBy`: the stamp of a flush that
- * the unit has made itself.
+ * Opens a key for a transaction, or returns undefined if its row must be loaded first. `flushedBy`
+ * is the timestamp of a flush made earlier in the same transaction.
  */
 export type OpenDraft = (place: Place, flushedBy?: Stamp) => Draft | undefined;
 
-/** Where the elements of keys are (collections.ts). */
+/** Looks up a key's cached collection (collections.ts). */
 interface FindCollection {
   find(place: Place, row: Buffer | undefined): Collection | undefined;
 }
@@ -36,26 +37,28 @@ interface FindCollection {
 export class Draft implements Current {
   readonly place: Place;
   readonly stored: StoredKey;
-  /** The sealed row that is replaced: a view; undefined: none. */
+  /** A view of the stored row being replaced, or undefined if the key is absent. */
   readonly row: Buffer | undefined;
   /** The records of other replicas, merged with the one stored here. */
   #known: Record | undefined;
   #isHeld = true;
   #written: Record | undefined;
   #collection: Collection | undefined;
-  /** See `shown`: of this record. */
+  /** The record for which `#visibleSibling` was computed. */
   #shownOf: Record | undefined;
   #shown: Sibling | undefined;
-  /** See `collectionShown`: by the row alone. */
+  /** Cached `visibleCollectionKind` of the stored row. */
   #collectionStored: number | undefined;
-  /** It is an empty stand-in for a collection, whose elements may be looked up as a guess. */
+  /**
+   * True for an empty placeholder of a collection whose elements may be looked up speculatively.
+   */
   mayLookUp = false;
   readonly #collections: FindCollection | undefined;
   readonly #atFirst: Collection | undefined;
 
   /**
-   * `atFirst`: the collection, if it is in memory now. It is right for this turn, and may have to
-   * make room for those of other keys of the unit.
+   * `initialCollection` is the currently cached collection, if any. It remains valid for this tick
+   * even if the transaction's other keys evict it.
    */
   constructor(
     place: Place,
@@ -75,25 +78,28 @@ export class Draft implements Current {
     return this.stored.nowMs;
   }
 
-  /** The elements of the key; asserts that they are in memory, as they are with its row. */
+  /** The key's collection. Asserts that it was loaded along with the row. */
   get collection(): Collection {
     const collection = this.collectionAtHand;
-    assert(collection !== undefined, 'the elements of a key come with its row');
+    assert(collection !== undefined, 'a collection must be loaded together with its metadata row');
     return collection;
   }
 
-  /** As `collection`; undefined: the unit looks elements up, and they are not in memory yet. */
+  /**
+   * Like `collection`, but undefined if the transaction uses point lookups and the collection is
+   * not cached.
+   */
   get collectionAtHand(): Collection | undefined {
     this.#collection ??= this.#collections?.find(this.place, this.row) ?? this.#atFirst;
     return this.#collection;
   }
 
-  /** As `collection`, if the unit has looked at the elements. */
+  /** The collection, if the transaction has already accessed it. */
   get knownCollection(): Collection | undefined {
     return this.#collection;
   }
 
-  /** The element whose commit is the last that a reader of the collection waits for. */
+  /** The last uncommitted element write. A reader of the collection must wait for it to commit. */
   get latestElement(): Place | undefined {
     return this.#collection?.latest;
   }
@@ -103,19 +109,19 @@ export class Draft implements Current {
     return isPlain ? nothingSeen : this.collection.seen;
   }
 
-  /** A plain write asks this of every key, so the usual row is not decoded. */
+  /** This runs for every plain write, so the common case avoids decoding the row. */
   #holdsCollection(): boolean {
     const { row } = this;
     if (this.#isStored() && (row === undefined || collectionIn(row) === 0)) return false;
     return holdsCollection(this.record);
   }
 
-  /** Neither the unit nor other replicas have added anything. */
+  /** True if the record has neither staged changes nor data merged from other replicas. */
   #isStored(): boolean {
     return this.#written === undefined && this.#known === undefined;
   }
 
-  /** The code of the collection that a reader would see now; 0: something else, or nothing. */
+  /** The kind code of the visible collection, or 0 if the key is absent or not a collection. */
   get collectionShown(): number {
     if (this.#isStored()) {
       this.#collectionStored ??= this.stored.collectionShown ?? 0;
@@ -125,7 +131,7 @@ export class Draft implements Current {
     return shown?.kind === siblingKind.collection ? (shown.bytes[0] ?? 0) : 0;
   }
 
-  /** Those of its siblings. */
+  /** The dots of the record's siblings. */
   get dots(): readonly Dot[] {
     const sole = this.#isStored() ? this.stored.soleDot : undefined;
     return sole === undefined ? this.record.siblings.map(({ dot }) => dot) : [sole];
@@ -139,7 +145,7 @@ export class Draft implements Current {
     return this.#written ?? this.#known ?? this.stored.record;
   }
 
-  /** What a reader would see now. */
+  /** The sibling that a read would return now, if any. */
   get shown(): Sibling | undefined {
     const { record } = this;
     if (record !== this.#shownOf) {
@@ -149,7 +155,7 @@ export class Draft implements Current {
     return this.#shown;
   }
 
-  /** Whether the unit has written the key. */
+  /** True if the transaction has written this key. */
   get isChanged(): boolean {
     return this.#written !== undefined;
   }
@@ -159,15 +165,15 @@ export class Draft implements Current {
   }
 
   /**
-   * Call it before the unit reads or writes the key. `isHeld`: whether R nodes would show any
-   * reader what this one does.
+   * Supplies the result of a quorum read. Call before the transaction accesses the key.
+   * `isReplicated` is true if any other quorum read would return the same value.
    */
   learn(merged: Record, isHeld: boolean): void {
     this.#known = merged;
     this.#isHeld = isHeld;
   }
 
-  /** The unit was shown a write that is still on its way to other replicas. */
+  /** True if the transaction only read this key and saw a write that is still being replicated. */
   get showsUnheld(): boolean {
     return !this.#isHeld && !this.isChanged;
   }
@@ -176,7 +182,7 @@ export class Draft implements Current {
     this.#written = record;
   }
 
-  /** Restores an earlier state of the unit's changes; undefined: none. */
+  /** Rolls back to an earlier staged record, or to no changes if `written` is undefined. */
   restore(written: Record | undefined): void {
     this.#written = written;
   }
@@ -184,7 +190,10 @@ export class Draft implements Current {
 
 const noElements: FindCollection = { find: () => new Collection(0) };
 
-/** Stands in for a key whose row is not in memory, in a run that will not be stored. */
+/**
+ * Creates a placeholder for a key that is not in memory, for use in a speculative run that is never
+ * committed.
+ */
 export function standIn(place: Place, nowMs: number, record: Record = emptyRecord): Draft {
   const issue = (): Dot => ({ actor: 1, stamp: 1 });
   const held = { ...record, nowMs, record, elements: nothingSeen };

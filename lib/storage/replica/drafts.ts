@@ -1,6 +1,6 @@
 /**
- * Several keys at once, for units of work: hands them out in one turn, as soon as their rows and
- * elements are in memory, and stores all that was changed, or nothing.
+ * Multi-key access for transactions. Loads the keys' rows and elements, exposes them all within one
+ * tick, and commits the changes atomically.
  */
 import { assert } from '../../base/assert.ts';
 import { borrowedBytesMax, emptyBytes, mapKey } from '../../base/bytes.ts';
@@ -39,11 +39,14 @@ export interface DraftsPorts {
   readonly peerStamps: PeerStamps;
   readonly forgotten: ForgottenActors;
   flushed(): FlushStamps;
-  /** See `Flushes.committed`. */
+  /** See `FlushManager.committed`. */
   flushesCommitted(): Later<void>;
 }
 
-/** Collections that are read at a time: thousands would stop this node for seconds. */
+/**
+ * Maximum number of concurrent collection loads. Thousands at once would stall the node for
+ * seconds.
+ */
 const loadsMax = 100;
 
 export class Drafts {
@@ -60,8 +63,8 @@ export class Drafts {
   }
 
   /**
-   * Runs `body` in one turn, once the rows of these keys, and their elements, are in memory. `open`
-   * hands out any key of which that is true. `options`: see look-up.ts.
+   * Runs `body` in a single tick once the rows and elements of these keys are in memory. `open`
+   * also works for any other key that is in memory. See look-up.ts for `options`.
    */
   together<T>(
     places: readonly Place[],
@@ -96,9 +99,9 @@ export class Drafts {
         )
         .finally(letGo);
     };
-    // Keys whose elements have to be loaded are held meanwhile, so that nothing overtakes.
+    // Keys stay locked while their elements load, so that later commands cannot overtake this one.
     const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
-    // A unit asks for elements when it has run without them.
+    // A transaction requests element keys only after a first run, so it keeps its queue position.
     const goesOn = isRerun || places.some(({ isElement }) => isElement);
     return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
   }
@@ -111,7 +114,10 @@ export class Drafts {
     }
   }
 
-  /** `mayShrink`: collections that do not fit into the cache are reduced to their summaries. */
+  /**
+   * Loads the collections. With `mayShrink`, those that do not fit in the cache are reduced to
+   * summaries.
+   */
   async #loadAll(heads: readonly Place[], find: FindRow, mayShrink: boolean): Promise<void> {
     const { collections } = this.#elements;
     const load = (head: Place): Later<void> => {
@@ -124,7 +130,10 @@ export class Drafts {
     }
   }
 
-  /** Whether readers of this replica alone would see the element, wherever it lies. */
+  /**
+   * True if the element is visible on this replica, whether it is stored in its own row or in a
+   * snapshot chunk.
+   */
   shows(element: Place): Later<boolean> {
     const head = headPlaceOf(element);
     const { kind, name } = parseElement(element.storageKey);
@@ -134,14 +143,17 @@ export class Drafts {
     });
   }
 
-  /** Has a key attended to once more, if it does not agree with its elements here. */
+  /** Schedules another check that a key's metadata is consistent with its local elements. */
   lookAgain(head: Place): void {
     this.#elements.noteEmptied(head);
     const nowMs = this.#ports.system.clock.wallMs();
     outcomeOf(() => this.together([head], nowMs, (open) => open(head)), nothing, nothing);
   }
 
-  /** As `together` does for its keys, if all that this one needs is in memory. */
+  /**
+   * Opens one key synchronously. Returns undefined if its row or elements are not immediately
+   * available.
+   */
   open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
     const isLong = found !== undefined && found.length > borrowedBytesMax;
@@ -151,8 +163,8 @@ export class Drafts {
   }
 
   /**
-   * For a run that will not be stored, and only learns which keys it needs: a script that gets no
-   * value where it expects one ends with an error, and would learn of one key in each run.
+   * Returns a best-effort record for a speculative run, which only discovers the keys that a script
+   * needs. Without plausible values the script would fail early and reveal just one key per run.
    */
   guess(place: Place, nowMs: number): Draft {
     const found = place.isElement ? undefined : this.#rows.peek(place);
@@ -164,7 +176,10 @@ export class Drafts {
     return draft;
   }
 
-  /** `found`: the newest row of the key; empty: there is none. */
+  /**
+   * Creates a staged record from `found`, the key's latest row. An empty buffer means that the key
+   * is absent.
+   */
   of(place: Place, found: Buffer, nowMs: number, flushedBy = 0, usesSummary = false): Draft {
     const row = nonEmpty(found);
     const flushed = this.#ports.flushed().of(place.db);
@@ -175,12 +190,12 @@ export class Drafts {
       let atFirst = place.isElement ? undefined : collections.glance(place);
       if (usesSummary && !place.isElement) atFirst ??= collections.findSummarized(place);
       const draft = new Draft(place, row, current, collections, atFirst);
-      // Its last element may have gone at a time when it was not in memory.
+      // The last element may have been removed while the collection was not cached.
       const kind = atFirst?.size === 0 && row !== undefined ? draft.collectionShown : 0;
       if (kind !== 0 && kind !== elementKinds.stream) this.#elements.noteHollow(place);
       return draft;
     }
-    // Elements that the unit has flushed itself are gone for it.
+    // The transaction has flushed this database, so it must see no elements.
     const none = { find: () => new Collection(flushedBy) };
     return new Draft(place, row, new CurrentRow(row, flushedBy, nowMs, issuers), none);
   }
@@ -197,12 +212,13 @@ export class Drafts {
   }
 
   /**
-   * Stores what a unit of work has made of these keys, in the turn in which it has decided: all of
-   * it, or nothing. What it was based on is committed no later.
+   * Commits a transaction's changes atomically. Call in the tick in which it executed. Any
+   * uncommitted writes that it read commit no later than this.
    */
   commit(changed: readonly Draft[], isAlone: () => boolean = () => false): Later<void> {
     const stored = this.#writeAll(changed, isAlone);
-    // No commit is over at once, so it was refused. What is being read has followed it.
+    // Commits never succeed synchronously, so the write was rejected. Invalidate the loads that
+    // already recorded it.
     if (stored instanceof Deferred && !stored.pending) {
       for (const { place } of changed) this.#elements.collections.spoilReading(place);
     }
@@ -223,16 +239,16 @@ export class Drafts {
 
   #write<T>(sink: RowSink<T>, draft: Draft, isAlone: () => boolean): T | undefined {
     const { place, row, stored, record } = draft;
-    // No other node can bring an element back, so nothing has to remember that it was removed.
+    // On a single node no replica can resurrect an element, so no tombstone is needed.
     const isGone = place.isElement && record.siblings.length === 0 && isAlone();
     if (!isGone) return this.#changes.replace(sink, place, row, stored, record);
     return row === undefined ? undefined : this.#changes.write(sink, place, row, undefined);
   }
 
   /**
-   * Merges records of several keys that a peer has changed together: all are stored in one batch.
-   * `decided` is called in the turn in which they are in force here. `from`: the member. With
-   * `ifFits`, fails with `full` if they add data for which the disk has no space.
+   * Merges the records of a transaction from peer `from` and stores them in one batch. `onApplied`
+   * is called in the tick in which they take effect locally. With `ifFits`, fails with `full` if
+   * they add more data than the disk has space for.
    */
   absorb(
     incoming: readonly { readonly place: Place; readonly record: Record }[],
@@ -251,7 +267,7 @@ export class Drafts {
       const read = incoming.map(({ place, record }) => {
         this.#rows.goesOn();
         const found = find(place);
-        assert(found !== undefined, 'the rows of these keys are in memory');
+        assert(found !== undefined, 'the rows of all locked keys must be in memory');
         const draft = this.of(place, found, nowMs);
         const shown = withoutFlushed(record, flushed().of(place.db));
         const merged = mergeInto(draft, forgotten.takeOut(place, shown));
@@ -272,27 +288,27 @@ export class Drafts {
     return after(stored, ({ done }) => done);
   }
 
-  /** Settles once that is committed which has made incoming records needless: rows, or a flush. */
+  /** Waits for the commit of the local rows or flush that made the incoming records redundant. */
   #unchanged(read: readonly Draft[]): Later<void> {
     const [rows, flushes] = [this.committed(read), this.#ports.flushesCommitted()];
     return flushes === undefined ? rows : Promise.all([rows, flushes]).then(nothing);
   }
 
-  /** Settles once what was written to the elements of a key before is committed. */
+  /** Waits until all earlier writes to the collection's elements have committed or failed. */
   elementsCommitted(head: Place): Later<void> {
     if (this.#rows.isCommitted) return undefined;
     const listed = this.#rows.lists.placesOf(head);
     return this.settled(listed ?? this.#rows.pendingElementsOf(head).map(({ place }) => place));
   }
 
-  /** Settles once the newest rows of these keys are committed, or never will be. */
+  /** Waits until the latest rows of these keys have committed or failed. */
   settled(places: readonly Place[]): Later<void> {
     const open = foundOf(places, (place) => this.#rows.pendingOf(place));
     if (open.length === 0) return undefined;
     return Promise.allSettled(open.map((pending) => pending.answer(undefined))).then(nothing);
   }
 
-  /** Settles once the rows that were read are committed; fails if one of them never is. */
+  /** Waits until the rows that were read are committed. Rejects if any of those commits fails. */
   committed(read: readonly Draft[]): Later<void> {
     if (this.#rows.isCommitted) return undefined;
     const places = flatOf(read, ({ place, latestElement: element }) =>
@@ -300,7 +316,7 @@ export class Drafts {
     );
     const open = foundOf(places, (place) => this.#rows.pendingOf(place));
     if (open.length === 0) return undefined;
-    // In the turn of that commit, so that what the reader tells comes before later writes.
+    // Resolve in the tick of the commit, so that the reader's reply precedes later writes.
     return allOf(open, (pending) => pending.answer(undefined));
   }
 }

@@ -1,38 +1,41 @@
 /**
- * Reads an agenda in its order, going on where the last reading ended. What lies before that has
- * been attended to and is gone as a rule, and the engine would walk over all that it has not
- * cleaned up yet. So it is read again only once a lap, for rows that were left and for late ones.
+ * Reads due entries from a cleanup index in time order, resuming where the previous read ended.
+ * Earlier entries have usually been deleted, and scanning them would make LevelDB step over its
+ * uncompacted tombstones. That range is therefore rescanned only periodically, to catch skipped and
+ * late entries.
  */
 import { type Agenda, agendaRange, parseAgendaKey } from '../engine/keys.ts';
 import type { Range } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
 import { pagesOf } from './rows/row-pages.ts';
 
-/** Rows are read so many at a time. */
 const pageRows = 1000;
 
-/** False ends the reading; the next one begins with the same rows. */
+/**
+ * Handles a page of index keys. Returning false stops the scan, and the next scan repeats that
+ * page.
+ */
 export type Visit = (agendaKeys: readonly Buffer[]) => Promise<boolean>;
 
 export class DueRows {
   readonly #store: Store;
   readonly #agenda: Agenda;
   readonly #lapMs: number;
-  /** The next instant of the first reading of all rows. */
+  /** Index time at which the forward scan resumes. */
   #nextMs = 0;
-  /** Rows from one instant up to another are read for a second time. */
+  /** The remaining time range of the current rescan. */
   #again = { nextMs: 0, untilMs: -1 };
   #lapAtMs = Number.NEGATIVE_INFINITY;
   #nextAtLapMs = 0;
 
-  /** `lapMs`: a row that is still there so long after it was read is read again. */
+  /** An entry that still exists `rescanMs` after it was read is read again. */
   constructor(store: Store, agenda: Agenda, lapMs: number) {
     this.#store = store;
     this.#agenda = agenda;
     this.#lapMs = lapMs;
   }
 
-  /** Shows the rows that are due by `nowMs` (wall clock), page after page. */
+  /** Visits the entries that are due by wall-clock time `nowMs`, page by page. */
   async each(nowMs: number, visit: Visit): Promise<void> {
     this.#nextMs = Math.min(this.#nextMs, nowMs);
     if (Math.abs(nowMs - this.#lapAtMs) >= this.#lapMs) {
@@ -50,7 +53,10 @@ export class DueRows {
     });
   }
 
-  /** `reached`: told where to go on. False if `visit` has ended it. */
+  /**
+   * Scans a time range and reports each resume point to `onProgress`. Returns false if `visit`
+   * stopped the scan.
+   */
   async #read(
     fromMs: number,
     untilMs: number,
@@ -68,7 +74,10 @@ export class DueRows {
   }
 }
 
-/** Shows the rows of an agenda in a range, page after page. False if `visit` has ended it. */
+/**
+ * Visits the cleanup index keys in a range, page by page. Returns false if `visit` stopped the
+ * scan.
+ */
 export async function eachPage(store: Store, range: Range, visit: Visit): Promise<boolean> {
   for await (const { rows } of pagesOf(store, range, pageRows)) {
     if (rows.length > 0 && !(await visit(rows.map(({ key }) => key)))) return false;

@@ -1,4 +1,4 @@
-/** Gives the space back of records that a flush has hidden completely (flush-stamps.ts). */
+/** Reclaims disk space by deleting records that FLUSHDB has completely hidden (flush-stamps.ts). */
 import { StoreError } from '../../base/errors.ts';
 import { dataRange, parseDataKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
@@ -6,16 +6,15 @@ import { placeOfStorageKey } from '../records/place.ts';
 import type { Replica } from './replica.ts';
 import { pagesOf } from './rows/row-pages.ts';
 
-/** How many rows are looked at together. */
 const pageRows = 256;
 
-/** So many pages take a moment; the others wait for the pauses that clients leave. */
+/** Number of pages processed at full speed before the scan starts yielding to client traffic. */
 const promptPages = 20;
 
 /**
- * False if it was stopped before the end. It stops giving way to clients once another flush has
- * come, or the disk would fill up. `isAlone`: no other node can mend what is corrupt, so that goes
- * as well.
+ * Deletes all flushed records. Returns false if it was stopped early. If another flush arrives, the
+ * scan stops yielding to clients so that the disk does not fill up. A single node also deletes
+ * corrupt rows, since no replica can repair them.
  */
 export async function removeFlushed(
   replica: Replica,
@@ -35,7 +34,7 @@ export async function removeFlushed(
   return true;
 }
 
-/** A corrupt record cannot be judged; it must not hold up the others. */
+/** A corrupt record cannot be evaluated, but must not block the cleanup of other records. */
 async function removeIfFlushed(replica: Replica, key: Buffer, isAlone: boolean): Promise<void> {
   if (replica.flushed.of(parseDataKey(key).db) === 0) return;
   const { upkeep } = replica;

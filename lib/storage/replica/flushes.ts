@@ -1,7 +1,7 @@
 /**
- * The flushes in force on this node. One is in force from the turn in which the node hears of it,
- * before it is stored, so that no reader sees flushed values. A flush whose commit failed is taken
- * back.
+ * Manages this node's FLUSHDB timestamps. A flush takes effect as soon as the node learns of it,
+ * before it is stored, so that no reader sees flushed values. It is rolled back if its commit
+ * fails.
  */
 import type { Later } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -16,17 +16,17 @@ import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
 
 export interface FlushesOptions {
   readonly databases: number;
-  /** The highest stamp that anything stored here may have. */
+  /** Returns an upper bound on the timestamps of all locally stored records. */
   readonly newest: () => Stamp;
-  /** Called in the turn in which a flush comes into force. */
+  /** Called synchronously when a flush takes effect. */
   readonly onFlush: () => void;
   readonly follower: RecordFollower | undefined;
   readonly slotCounts: SlotCounts | undefined;
 }
 
 /**
- * Returns the rows that store the stamps. They have an entry for every possible database, because
- * after a downgrade an older version would ignore flushes of databases without one.
+ * Returns the rows that store the flush timestamps. They have an entry for every possible database,
+ * because after a downgrade an older release would ignore flushes of databases without one.
  */
 export function sealFlushStamps(stamps: FlushStamps, { hashes }: System): readonly Change[] {
   return sealCopies(flushMetaName, stamps.encode(databasesMax), hashes.crc32);
@@ -39,7 +39,7 @@ export class Flushes {
   readonly #options: FlushesOptions;
   #inForce: FlushStamps;
   #durable: FlushStamps;
-  /** Settles when the flushes in force are durable; undefined if they are. */
+  /** The commit of the latest flush, or undefined if all flushes are committed. */
   #underWay: PromiseLike<void> | undefined;
 
   constructor(store: Store, system: System, clock: StampClock, options: FlushesOptions) {
@@ -55,14 +55,17 @@ export class Flushes {
     return this.#inForce;
   }
 
-  /** A write that a flush hides is acknowledged behind this: a crash could take the flush back. */
+  /**
+   * Waits for pending flushes to commit. A write hidden by a flush must not be acknowledged
+   * earlier, because a crash could undo the flush.
+   */
   committed(): Later<void> {
     return this.#underWay;
   }
 
   /**
-   * Hides everything in these databases up to the stamp `given`, or up to now; settles when that is
-   * committed. All later writes of this node get higher stamps.
+   * Hides everything in `dbs` up to timestamp `given` (by default, now) and resolves on commit. All
+   * later writes on this node get higher timestamps.
    */
   flush(dbs: readonly number[], given?: Stamp): Later<void> {
     const newest = this.#options.newest();
@@ -99,26 +102,26 @@ export class Flushes {
     return written;
   }
 
-  /** Takes over a flush that another node reports; usually it is known already. */
+  /** Applies a flush reported by a peer, unless it is already known. */
   hear(db: number, stamp: Stamp): Later<void> {
     return stamp > this.#inForce.of(db) ? this.flush([db], stamp) : this.#underWay;
   }
 
-  /** At open: the stamps found in the storage. */
+  /** Installs the flush timestamps read from storage at startup. */
   restore(stamps: FlushStamps): void {
     this.#inForce = stamps;
     this.#durable = stamps;
   }
 
-  /** A commit failed: takes back the pending flushes. */
+  /** Rolls back uncommitted flushes after a failed commit. */
   takeBack(): void {
     this.#inForce = this.#durable;
     this.#underWay = undefined;
   }
 
   /**
-   * Reads the stamps again: after the storage was reopened, a flush that failed may be there after
-   * all.
+   * Reloads the timestamps after storage is reopened, because a failed flush may have been
+   * persisted after all.
    */
   reread(): void {
     const [first, second] = copiesOf(flushMetaName);
@@ -136,7 +139,7 @@ export class Flushes {
       },
       (error: unknown) => {
         const reason = error instanceof Error ? error.message : String(error);
-        this.#system.log.warning('the flush stamps could not be read again', { reason });
+        this.#system.log.warning('could not reload the flush timestamps', { reason });
       },
     );
   }

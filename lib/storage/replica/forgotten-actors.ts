@@ -1,7 +1,8 @@
 /**
- * Actors that all owners of a record have agreed to forget (replication/antientropy/reaper.ts). They do so one
- * after the other, while clients go on writing: what is still on its way from one to another would
- * bring the actors back, and then to all. So for a while they are taken out of whatever arrives.
+ * Remembers the actors that a record's owners have agreed to prune from its version vector
+ * (replication/antientropy/reaper.ts). Owners prune at different times while writes continue, so
+ * in-flight replication could reintroduce the actors everywhere. To prevent that, they are stripped
+ * from incoming records for a while.
  */
 import { own } from '../../base/bytes.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
@@ -16,7 +17,10 @@ interface Forgotten {
   readonly untilMs: number;
 }
 
-/** Records remembered at once; the actors of others may come back, and be forgotten again. */
+/**
+ * Maximum number of records tracked. For evicted records, pruned actors may reappear and be pruned
+ * again.
+ */
 const recordsMax = 50_000;
 
 export class ForgottenActors {
@@ -43,12 +47,12 @@ export class ForgottenActors {
     });
   }
 
-  /** Whether some actor of the record may have to be taken out. */
+  /** True if the record may have recently pruned actors. */
   has({ memoryHash }: Place): boolean {
     return this.#records.size > 0 && this.#records.has(memoryHash);
   }
 
-  /** What a peer holds of a key, without the actors that this node has forgotten. */
+  /** Removes recently pruned actors from a record received from a peer. */
   takeOut({ memoryHash, storageKey }: Place, incoming: Record): Record {
     if (this.#records.size === 0) return incoming;
     const known = this.#records.get(memoryHash);
@@ -56,7 +60,7 @@ export class ForgottenActors {
     return known.storageKey.equals(storageKey) ? withoutPast(incoming, known.past) : incoming;
   }
 
-  /** The same for what a client has seen of a key before the actors were forgotten. */
+  /** Removes recently pruned actors from a client's causal context. */
   takeOutOfContext(place: Place, vv: VersionVector): VersionVector {
     return this.takeOut(place, { vv, siblings: [] }).vv;
   }

@@ -1,7 +1,7 @@
 /**
- * The rows of hints: their changes, one at a time per key, and their tallies. The content of a
- * corrupt hint is lost, so it is not delivered. It counts as pending until it is removed, by a
- * change that replaces it or by `newest`; then it is reported.
+ * Stores hint rows, serializing changes per key and maintaining the hint counters. A corrupt hint
+ * cannot be delivered. It counts as pending until a write replaces it or `repair` removes it, and
+ * the loss is logged then.
  */
 import { emptyBytes, own } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -27,14 +27,14 @@ import type { Pending } from './rows/overlay.ts';
 import type { Rows } from './rows/rows.ts';
 
 interface HintDecision<T> {
-  /** The new sealed row; empty deletes it, undefined changes nothing. */
+  /** The new row. An empty buffer deletes the hint, and undefined leaves it unchanged. */
   readonly row?: Buffer | undefined;
   readonly result: T;
 }
 
 /** How many keys are read at once. */
 const chunkRows = 1000;
-/** The most bytes of a data key in a log line. */
+/** Maximum number of key bytes included in a log line. */
 const loggedBytesMax = 64;
 
 export class HintRows {
@@ -42,9 +42,9 @@ export class HintRows {
   readonly #store: Store;
   readonly #system: System;
   readonly #oldest: OldestHint;
-  /** When a hint of each slot was last added or removed; monotonic clock. */
+  /** Monotonic time of the last hint change in each slot. */
   readonly #changedAtMs = new Float64Array(slotCount).fill(Number.NEGATIVE_INFINITY);
-  /** How many stored bytes the uncommitted changes add. */
+  /** Net bytes added by uncommitted changes. */
   #unsettledBytes = 0;
 
   constructor(rows: Rows, store: Store, system: System) {
@@ -66,17 +66,19 @@ export class HintRows {
     return this.#store.tally(tallyHintBytes);
   }
 
-  /** The stored bytes, with the uncommitted changes. */
+  /** Total size of the hints, including uncommitted changes. */
   get comingBytes(): number {
     return this.bytes + this.#unsettledBytes;
   }
 
-  /** Since when the oldest hint has been kept, some seconds old; 0 = there is none. */
+  /**
+   * Creation time of the oldest hint, or 0 if there are no hints. May be a few seconds out of date.
+   */
   get oldestAtMs(): number {
     return this.pending === 0 ? 0 : this.#oldest.sinceMs();
   }
 
-  /** The slots that have a hint now, or had one since that moment. */
+  /** Returns a bitmap of the slots that have had a hint at any time since monotonic time `atMs`. */
   async slotsSince(atMs: number): Promise<Buffer> {
     const slots = new Set<number>();
     for (const [slot, changedAtMs] of this.#changedAtMs.entries()) {
@@ -99,17 +101,17 @@ export class HintRows {
     }
   }
 
-  /** Reads all hints at the start, to find the oldest and the corrupt ones. */
+  /** Scans all hints at startup to find the oldest and remove corrupt ones. */
   lookThrough(): void {
     if (this.pending > 0) this.#oldest.sinceMs();
   }
 
-  /** As `Rows.read`. */
+  /** Like `RowStore.read`, but treats a corrupt hint as absent. */
   read<T>(hint: Place, look: (row: Buffer | undefined) => T): Later<T> {
     return this.#rows.read(hint, look, 'read-past');
   }
 
-  /** As `Rows.change`. */
+  /** Like `RowStore.change`, and also updates the hint counters. */
   change<T>(hint: Place, decide: (row: Buffer | undefined) => HintDecision<T>): Later<T> {
     return this.#rows.change(hint, 'overwrite', (held, pending, corrupt) => {
       const { row, result } = decide(held);
@@ -119,9 +121,8 @@ export class HintRows {
   }
 
   /**
-   * Replaces a row that was found corrupt, and returns the new one. If there is a newer row, or
-   * memory still has the old one, that is written again; otherwise the row is removed. The bytes
-   * are the caller's.
+   * Repairs a hint that was found corrupt. If a newer or cached row exists, rewrites it and returns
+   * a copy. Otherwise deletes the hint and returns undefined.
    */
   newest(key: Buffer): Later<Buffer | undefined> {
     const hint = placeOfHintKey(key);
@@ -132,13 +133,13 @@ export class HintRows {
       if (held === undefined) return { pending, result: undefined };
       const row = own(held);
       const written = this.#write(hint, row, row, undefined);
-      // A scan may have counted the corrupt one.
+      // A scan may already have counted the corrupt row.
       this.#store.recount();
       return { pending: written, result: row };
     });
   }
 
-  /** Hands the change to the storage: the row and its tallies. */
+  /** Writes the row and its counter updates to storage. */
   #write(
     hint: Place,
     previous: Buffer | undefined,
@@ -190,19 +191,24 @@ export class HintRows {
   }
 }
 
-/** Since when the hint has been kept; wall clock, 0 if unknown. */
+/** Returns the wall-clock time at which a hint was first stored, or 0 if unknown. */
 export function sinceMsOf(row: Buffer | undefined): number {
   return row === undefined ? 0 : readStanding(row).agendaAtMs;
 }
 
-/** How many more bytes the row `after` takes than `before`; an empty row takes none. */
+/**
+ * Returns the change in stored bytes when `after` replaces `before`. An empty row counts as zero.
+ */
 export function growthOf(hint: Place, before: Buffer | undefined, after: Buffer): number {
   const bytesOf = (row: Buffer | undefined): number =>
     row === undefined || row.length === 0 ? 0 : hintBytes(hint.storageKey, row);
   return bytesOf(after) - bytesOf(before);
 }
 
-/** The place of a hint key. A damaged key may not be readable; then any place will do. */
+/**
+ * Returns the record key for a hint key. If a corrupt key cannot be parsed, the slot and hash
+ * default to zero.
+ */
 function placeOfHintKey(key: Buffer): Place {
   try {
     const { db, slot, memoryHash } = placeOfStorageKey(parseHintKey(key).dataKey);

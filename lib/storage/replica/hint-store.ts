@@ -1,15 +1,15 @@
 /**
- * Records kept for other nodes until they can take them (Dynamo 4.6). A hint is a record, one for
- * each target and key, merged as records are, so their number is bounded by that of the keys. It is
- * stored as the node's own records are, with the same order of changes per key, the same commits
- * and checks. Corrupt ones do not count (hint-rows.ts).
+ * Stores hints: records held for other nodes until they can be handed off (Dynamo, section 4.6).
+ * There is one hint per target and key, and new writes are merged into it, so the number of keys
+ * bounds the number of hints. Hints use the same per-key ordering, commits and checksums as the
+ * node's own records. Corrupt hints are ignored (hint-rows.ts).
  *
- *   load-bearing   it counted toward W: a copy that a client was promised. Merged with another, the
- *                  result is, for ever; nothing drops it but its delivery.
- *   courtesy       beyond W; the first to be refused
+ *   load-bearing   Counted toward W, so an acknowledged write depends on it. It keeps this
+ *                  status through merges and is removed only after delivery.
+ *   courtesy       Did not count toward W. These are the first to be rejected.
  *
- * A fallback that coordinates a write draws its dot from actors that lie with the hint (rule: actor
- * lifetime). A hint that has been handed back takes them along: the next write draws a new one.
+ * A fallback that coordinates a write uses actors stored with the hint (rule: actor lifetime).
+ * Handing off the hint retires them, and the next write creates a new actor.
  */
 import { emptyBytes, own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -31,12 +31,12 @@ import type { Decision, Replica } from './replica.ts';
 import { readPage } from './rows/row-pages.ts';
 
 export interface HintStoreOptions {
-  /** Read whenever a hint would add bytes. */
+  /** Returns the current quota. Called whenever a hint would grow. */
   readonly hintQuotaBytes: () => number;
 }
 
 export interface Hint {
-  /** The place of the record at the target. */
+  /** The record's key on the target node. */
   readonly place: Place;
   readonly record: Record;
   /** The stored bytes, which `removeIfUnchanged` compares. */
@@ -56,7 +56,7 @@ export class HintStore {
   readonly #system: System;
   readonly #options: HintStoreOptions;
   readonly #rows: HintRows;
-  /** How many courtesy hints were refused for lack of room, since the start. */
+  /** Number of best-effort (courtesy) hints rejected by the quota since startup. */
   refused = 0;
 
   constructor(replica: Replica, store: Store, system: System, options: HintStoreOptions) {
@@ -67,7 +67,7 @@ export class HintStore {
     this.#rows = new HintRows(replica.rows, store, system);
   }
 
-  /** Reads the hints that an earlier process has left. */
+  /** Starts scanning the hints left by the previous process. */
   start(): void {
     this.#rows.lookThrough();
   }
@@ -85,20 +85,22 @@ export class HintStore {
     return this.#rows.bytes;
   }
 
-  /** Since when the oldest hint has been kept, some seconds old; 0 = there is none. */
+  /**
+   * Creation time of the oldest hint, or 0 if there are no hints. May be a few seconds out of date.
+   */
   get oldestAtMs(): number {
     return this.#rows.oldestAtMs;
   }
 
-  /** As `HintRows.slotsSince`. */
+  /** See `HintRows.slotsSince`. */
   slotsSince(atMs: number): Promise<Buffer> {
     return this.#rows.slotsSince(atMs);
   }
 
   /**
-   * Merges a record into the hint for a node. Settles with the merged record, without flushed
-   * siblings, once it is committed. Fails with a RedisError at the quota; nothing has changed then.
-   * `incoming` is borrowed for the call; the values of the result are as those of `Replica.absorb`.
+   * Merges a record into the hint for `target`. Resolves after the commit with the merged record,
+   * without flushed siblings. If the quota would be exceeded, fails with a `RedisError` and changes
+   * nothing. Buffer ownership is the same as for `Replica.merge`.
    */
   keep(target: Buffer, place: Place, incoming: Record, kind: HintKind): Later<Record> {
     this.#replica.peerStamps.observe(incoming.vv);
@@ -121,9 +123,10 @@ export class HintStore {
   }
 
   /**
-   * As `Replica.mutate`, for a fallback that coordinates a write in the place of `target`: the
-   * result becomes a load-bearing hint. The quota is checked first, and not afterwards, because a
-   * dot that was drawn may already be on its way to others. So one hint may exceed the quota.
+   * Like `Replica.mutate`, for a fallback that coordinates a write on behalf of `target`. The
+   * result is stored as a hint that counts toward W. The quota is checked only before executing,
+   * because afterwards the new dot may already have been sent to other nodes. One hint may
+   * therefore exceed the quota.
    */
   coordinate<T>(target: Buffer, place: Place, decide: (current: Current) => Decision<T>): Later<T> {
     const hint = hintPlace(target, place);
@@ -137,8 +140,8 @@ export class HintStore {
   }
 
   /**
-   * The hints of a key for these nodes, merged and without flushed siblings; the bytes are the
-   * caller's. undefined if there is none.
+   * Returns a merged copy of the key's hints for `targets`, without flushed siblings, or undefined
+   * if there are none.
    */
   read(targets: readonly Buffer[], place: Place): Later<Record | undefined> {
     let merged: Later<Record | undefined>;
@@ -153,7 +156,7 @@ export class HintStore {
     return merged;
   }
 
-  /** Tells for which of these nodes there is a hint for the key. */
+  /** Returns the targets that have a hint for this key, with the kind of each hint. */
   list(
     place: Place,
     targets: readonly Buffer[],
@@ -171,8 +174,8 @@ export class HintStore {
   }
 
   /**
-   * The next hints for a node after the data key `behind`, ordered by key; none at the end. Flushed
-   * and expired records are included; corrupt rows are removed on the way.
+   * Returns the next hints for a node in key order, starting after data key `afterKey`. An empty
+   * result marks the end. Flushed and expired records are included, and corrupt rows are removed.
    */
   async page(target: Buffer, behind: Buffer | undefined, count: number): Promise<readonly Hint[]> {
     const cursor = this.#store.cursor(hintRange(target, behind));
@@ -255,7 +258,10 @@ export class HintStore {
   }
 }
 
-/** The place of a hint, which has its own order of changes. */
+/**
+ * Returns the hint's own record key, so that its changes are serialized separately from the local
+ * record's.
+ */
 function hintPlace(target: Buffer, { db, slot, memoryHash, storageKey }: Place): Place {
   return new Place(db, slot, memoryHash, hintKey(target, storageKey));
 }

@@ -1,22 +1,22 @@
 /**
- * Keys with so many dead elements that removing their rows takes seconds. They are worked off one
- * after the other, in the pauses that clients leave. Where elements die faster than that, the work
- * stops giving way, or the disk would fill up.
+ * Queues collections with so many dead elements that removing their rows takes seconds. They are
+ * processed one at a time as throttled background work. If the queue falls behind, throttling stops
+ * so that the disk does not fill up.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
 import { lastingPlace, type Place } from '../records/place.ts';
 
-/** With more keys in line the work goes on at full speed. */
+/** Throttling stops when more keys than this are queued. */
 const pacedMax = 2;
 
-/** Removes rows of a key for as long as `goesOn`, which it asks between its steps, is true. */
+/** Removes a key's dead rows in steps, for as long as `shouldContinue` returns true. */
 export type Remove = (head: Place, goesOn: () => Promise<boolean>) => Promise<void>;
 
 export class LongRemovals {
   readonly #background: Background;
   readonly #remove: Remove;
-  /** By the ids of the keys. */
+  /** Queued keys, by ID. */
   readonly #waiting = new Map<string, Place>();
   /** The id of the key whose rows are being removed. */
   #current: string | undefined;
@@ -32,14 +32,19 @@ export class LongRemovals {
     return id === this.#current || this.#waiting.has(id);
   }
 
-  /** A key whose removal is under way has another one afterwards: more elements have died. */
+  /**
+   * Queues a key. If it is already being processed, it gets another pass for the newly dead
+   * elements.
+   */
   add(head: Place): void {
     if (this.#isStopped) return;
     this.#waiting.set(head.id, lastingPlace(head));
     this.#running ??= this.#removeAll();
   }
 
-  /** Settles when nothing is under way. The check after the next start finds what is left. */
+  /**
+   * Stops and waits for the current step. The scan after the next startup finds any remaining rows.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#waiting.clear();
@@ -53,7 +58,7 @@ export class LongRemovals {
       try {
         await this.#remove(head, () => this.#goesOn(id));
       } catch (error) {
-        // The rows go when the key is forgotten.
+        // The remaining rows will be removed when the key is purged.
         if (!(error instanceof StoreError)) throw error;
       }
     }

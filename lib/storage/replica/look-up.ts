@@ -1,7 +1,7 @@
 /**
- * Units of work that read or write elements by name and need no others. They do not wait until a
- * collection is in memory: each element has a row of its own, unless it is in a crate. So they cost
- * the same whatever its size, also where far more is stored than fits into memory.
+ * Point lookups, for transactions that only access collection elements by name. Each element
+ * outside a snapshot chunk has its own row, so these transactions need not load the collection.
+ * Their cost is independent of its size, even when the data set far exceeds memory.
  */
 import type { Record } from '../../model/causal/record.ts';
 import { compareVersions } from '../../model/causal/version-vector.ts';
@@ -9,10 +9,13 @@ import { showsSame } from '../../model/causal/visible.ts';
 import { fillsIn } from '../records/fills.ts';
 import type { Draft } from './draft.ts';
 
-/** What a unit does with the elements that it names. It removes none: that may end the key. */
+/**
+ * How a transaction accesses the elements it names. Removal is excluded because it may delete the
+ * key.
+ */
 export type LookUp = 'reads' | 'writes';
 
-/** Whether a unit can do without the elements of this key in memory. */
+/** Returns true if a transaction can run without loading this collection. */
 export type DoesWithout = (head: Draft) => boolean;
 
 /** How much of its collections a transaction needs in memory. By default it needs all. */
@@ -24,7 +27,10 @@ export interface LoadOptions {
   readonly isRerun?: boolean;
 }
 
-/** What several commands or units do together; undefined: one of them needs whole collections. */
+/**
+ * Combines the lookup modes of several commands or transactions. Returns undefined if any of them
+ * needs whole collections.
+ */
 export function lookUpOfAll<T>(
   all: readonly T[],
   lookUpOf: (one: T) => LookUp | undefined,
@@ -43,20 +49,27 @@ function hasNoCrates({ record }: Draft): boolean {
 }
 
 /**
- * A new life of a key has to cover the elements of the last. And where two sides have removed all
- * elements of a key, what comes next must not inherit its expiry: only the whole shows that.
+ * True if the collection exists and has no TTL. Other writes need all elements: a new generation
+ * must supersede the old elements, and a collection emptied by concurrent removals must not pass on
+ * its TTL.
  */
 function livesOn(head: Draft): boolean {
   return head.collectionShown !== 0 && head.record.siblings.every((one) => one.expireAtMs === 0);
 }
 
-/** By the record of this node. */
+/**
+ * For each lookup mode, decides from the local record whether loading the collection can be
+ * skipped.
+ */
 export const doesWithout: { readonly [lookUp in LookUp]: DoesWithout } = {
   reads: hasNoCrates,
   writes: (head) => livesOn(head) && hasNoCrates(head),
 };
 
-/** The same over a ring. `known`: what a quorum holds of the keys, by their ids. */
+/**
+ * Like `canSkipLoad`, but also requires the local record to match the quorum's. `known` holds the
+ * quorum's records by key ID.
+ */
 export function doesWithoutIn(known: ReadonlyMap<string, Record>, lookUp: LookUp): DoesWithout {
   return (head) => {
     const record = known.get(head.place.id);

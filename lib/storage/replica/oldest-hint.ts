@@ -1,7 +1,7 @@
 /**
- * Tracks since when the oldest hint has been waiting, for operators. Hints come and go in any
- * order, and an index of their ages would cost a row for each. So the oldest one is searched in the
- * background, when it was asked for and the previous oldest is gone or unknown.
+ * Tracks the age of the oldest hint for monitoring. Hints are added and removed in any order, and
+ * an index by age would cost an extra row per hint. Instead, a background scan runs when the value
+ * is requested and the previous oldest hint is gone or unknown.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
@@ -17,12 +17,12 @@ export class OldestHint {
   readonly #store: Store;
   readonly #system: System;
   readonly #newest: (key: Buffer) => Later<Buffer | undefined>;
-  /** 0 if it is not known yet. */
+  /** Creation time of the oldest hint, or 0 if not known yet. */
   #sinceMs = 0;
   #isSure = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** `newest`: replaces a corrupt row and returns the new one. */
+  /** `repair` replaces a corrupt hint row and returns the new row, if any. */
   constructor(store: Store, system: System, newest: (key: Buffer) => Later<Buffer | undefined>) {
     this.#store = store;
     this.#system = system;
@@ -30,8 +30,8 @@ export class OldestHint {
   }
 
   /**
-   * Since when the oldest hint has waited; wall clock. Call it only while there are hints. Changes
-   * appear after the next search.
+   * Returns the wall-clock creation time of the oldest hint, which may be stale until the next
+   * scan. Call only while hints exist.
    */
   sinceMs(): number {
     const nowMs = this.#system.clock.monotonicMs();
@@ -42,12 +42,14 @@ export class OldestHint {
     return this.#sinceMs;
   }
 
-  /** A hint was added at `atMs`. */
+  /** Records that a hint created at `atMs` was stored. */
   kept(atMs: number): void {
     if (this.#sinceMs === 0 || atMs < this.#sinceMs) this.#sinceMs = atMs;
   }
 
-  /** A hint from `atMs` (0 if unknown) was removed, and `left` remain. */
+  /**
+   * Records that a hint created at `atMs` (0 if unknown) was removed, leaving `remaining` hints.
+   */
   removed(atMs: number, left: number): void {
     if (left === 0) this.#sinceMs = 0;
     else if (atMs === 0 || atMs === this.#sinceMs) this.#isSure = false;

@@ -1,7 +1,7 @@
 /**
- * The last stamps of keys of which nothing is stored any more. A node that is alone forgets an
- * expired key at once; a client that watches the key has to learn all the same that it was there.
- * Keys share a few thousand numbers, so now and then one seems to have lived that has not.
+ * Remembers the last write timestamps of purged keys. A single node purges an expired key
+ * immediately, but WATCH must still detect that the key existed. Keys are hashed into a fixed
+ * number of buckets, so occasional false positives are possible.
  */
 
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -12,19 +12,22 @@ const sharesMax = 2 ** 14;
 export class PastLives {
   readonly #stamps = new Float64Array(sharesMax);
 
-  /** The record of a key goes, which was last written with this stamp. */
+  /** Records the purge of a key that was last written at `timestamp`. */
   note(place: Place, stamp: Stamp): void {
     const at = shareOf(place);
     this.#stamps[at] = Math.max(this.#stamps[at] ?? 0, stamp);
   }
 
-  /** No record of the key that is gone was written later; 0: there was none. */
+  /**
+   * Returns an upper bound on the last write timestamp of the key's purged records, or 0 if there
+   * were none.
+   */
   lastOf(place: Place): Stamp {
     return this.#stamps[shareOf(place)] ?? 0;
   }
 }
 
-/** Keys of one name in several databases have the same hash, and numbers of their own here. */
+/** Adds the database number, because a key name has the same hash in every database. */
 function shareOf({ db, hash32 }: Place): number {
   return (hash32 + db) % sharesMax;
 }

@@ -1,7 +1,8 @@
 /**
- * Handles the stamps of records from other nodes. They lift the own clock, so that later writes
- * sort after what this node has seen. A wild stamp, more than a second ahead, does not; its record
- * is stored as it is, and the log says so unless a restart explains it (rule: bounded clocks).
+ * Feeds the timestamps of remote records into the local hybrid clock, so that later writes sort
+ * after everything this node has seen. A skewed timestamp, more than a second ahead, does not
+ * advance the clock. Its record is still stored unchanged, and a warning is logged unless a restart
+ * could explain the skew (rule: bounded clocks).
  */
 
 import type { System } from '../../base/runtime/ports.ts';
@@ -10,8 +11,8 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 
 const logPeriodMs = 60_000;
 /**
- * How far stamps may be ahead after a restart: the clock starts at its ceiling, and wall clocks
- * differ.
+ * How far ahead a restarted node's timestamps may legitimately be: its clock resumes at the
+ * persisted ceiling, and wall clocks differ.
  */
 const restartAheadMs = 15_000;
 
@@ -20,7 +21,7 @@ export class PeerStamps {
   readonly #clock: StampClock;
   #highestWild: Stamp = 0;
   #loggedAtMs = Number.NEGATIVE_INFINITY;
-  /** The number of records with a wild stamp since the start. */
+  /** Number of records received with a skewed timestamp since startup. */
   wild = 0;
 
   constructor(system: System, clock: StampClock) {
@@ -28,14 +29,14 @@ export class PeerStamps {
     this.#clock = clock;
   }
 
-  /** The highest stamp given out or seen, including wild ones. */
+  /** The highest timestamp issued or seen, including skewed ones. */
   get newest(): Stamp {
     return Math.max(this.#clock.last, this.#highestWild);
   }
 
   /**
-   * The stamp that a flush must exceed: as `newest`, but ignoring wild stamps that no restart
-   * explains. A process that was killed starts at a ceiling up to ten seconds ahead.
+   * The timestamp that a flush must exceed. Like `newest`, but capped at the skew that a restart
+   * can explain: a killed process resumes up to ten seconds ahead.
    */
   get credible(): Stamp {
     const limit = stampOf(this.#system.clock.wallMs() + restartAheadMs);
@@ -43,16 +44,16 @@ export class PeerStamps {
   }
 
   /**
-   * Observes the highest stamp of a vector; false if it is wild, so that each stamp must be
-   * observed.
+   * Observes only the highest timestamp of a version vector. Returns false if it is skewed; the
+   * caller must then use `observe`.
    */
   observeNewest(stamp: Stamp): boolean {
     return this.#clock.observe(stamp, this.#system.clock.wallMs());
   }
 
   /**
-   * Lifts the own clock to the stamp of a member in whose stead this node writes from now on, so
-   * that its writes sort after all of that member's: up to what a restart explains.
+   * Advances the local clock to that of a coordinator this node is replacing, so that new writes
+   * sort after the old coordinator's. The jump is capped at the skew that a restart can explain.
    */
   follow(stamp: Stamp): void {
     this.#clock.lift(Math.min(stamp, stampOf(this.#system.clock.wallMs() + restartAheadMs)));
@@ -75,7 +76,7 @@ export class PeerStamps {
     const { clock, log } = this.#system;
     if (clock.monotonicMs() - this.#loggedAtMs < logPeriodMs) return;
     this.#loggedAtMs = clock.monotonicMs();
-    log.warning('a record comes from a clock far ahead of this one', {
+    log.warning('received a record with a timestamp far ahead of the local clock', {
       aheadMs: wallMsOf(stamp) - nowMs,
       records: this.wild,
     });

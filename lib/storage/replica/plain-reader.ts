@@ -1,6 +1,6 @@
 /**
- * Finds what a plain GET sees in a committed row: the winning value, if it is live. Only the winner
- * is decoded.
+ * Extracts the value that GET returns from a committed row: the winning sibling, if it is live.
+ * Other siblings are not decoded.
  */
 import { borrowedBytesMax, copied, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
@@ -12,15 +12,18 @@ import type { Visible } from '../../model/strings/update.ts';
 import { newestStampIn, recordStart } from '../records/stored-record.ts';
 
 /**
- * Ranks a record: the record with the highest rank decides whether a scan over several replicas
- * shows the key.
+ * Orders the replicas' versions of a key during a scan. The highest-ranked version determines
+ * whether the key is returned.
  */
 export interface Rank {
-  /** The order of the winner; for a record without siblings the highest stamp that it has seen. */
+  /**
+   * The winning sibling's order, or the highest timestamp in the version vector if there are no
+   * siblings.
+   */
   readonly order: Stamp;
   /**
-   * The stamp of the winner; a record without siblings ranks above everything that it may have
-   * seen.
+   * The winning sibling's timestamp. A record without siblings uses the maximum value so that it
+   * outranks the writes it has seen.
    */
   readonly stamp: Stamp;
   readonly visible: boolean;
@@ -41,8 +44,8 @@ export class PlainReader {
   }
 
   /**
-   * An empty row means that the key does not exist. `borrows`: the value may be a view of the row.
-   * `clock`: judges what has expired.
+   * Returns the row's visible value, if any. An empty row means that the key is absent. With
+   * `borrows`, the value may share memory with the row. `clock` determines expiry.
    */
   visibleIn(db: number, row: Buffer, borrows = false, clock = this.#clock): Visible | undefined {
     const winner = row.length === 0 ? undefined : this.#peek(db, row, clock);
@@ -59,7 +62,7 @@ export class PlainReader {
     return this.#peek(db, row) !== undefined;
   }
 
-  /** undefined if the whole row is flushed. */
+  /** Returns the row's scan rank, or undefined if a flush hides the whole row. */
   rankOf(db: number, row: Buffer): Rank | undefined {
     const { siblings, order, dotStamp } = peekWinner(row, recordStart(row), this.#winner);
     const flushStamp = this.#flushStampOf(db);

@@ -1,10 +1,10 @@
 /**
- * Reads the records of some slots page by page, in the order of their keys and over all databases,
- * to copy them to other owners. Only committed records are included, so a caller that must not miss
- * running writes waits for them first. Nothing is remembered between two pages; records that change
- * meanwhile reach the other owners as usual.
+ * Pages through the records of a slot range, in key order and across all databases, for transfer to
+ * other owners. Only committed records are included, so callers that must not miss in-flight writes
+ * wait for them first. Paging is stateless; concurrent changes reach the other owners through
+ * normal replication.
  *
- * Corrupt rows are listed separately; another owner has the record.
+ * Corrupt rows are listed separately, since another owner has a copy.
  */
 import type { Record } from '../../model/causal/record.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
@@ -22,7 +22,7 @@ export interface Slots {
 }
 
 export interface PageLimits {
-  /** The most bytes of stored rows; a longer row is a page of its own. */
+  /** Maximum total size of the rows in a page. A larger row gets a page to itself. */
   readonly bytes: number;
   readonly rows: number;
 }
@@ -31,13 +31,13 @@ export interface PagedRecord {
   readonly place: Place;
   /** The record without flushed siblings; empty if a flush has hidden all of it. */
   readonly record: Record;
-  /** The stored bytes, which `Upkeep.dropIfUnchanged` compares. */
+  /** The stored bytes, for comparison by `RecordMaintenance.dropIfUnchanged`. */
   readonly row: Buffer;
 }
 
 export interface RecordPage {
   readonly records: readonly PagedRecord[];
-  /** The places of corrupt rows. */
+  /** Keys of the corrupt rows in this page. */
   readonly corrupt: readonly Place[];
   /** The storage key after which to continue; undefined at the end. */
   readonly next: Buffer | undefined;
@@ -55,7 +55,10 @@ export class RecordPages {
     this.#store = store;
   }
 
-  /** The records after the storage key `from`, or the first ones; the bytes are the caller's. */
+  /**
+   * Returns the records after storage key `from`, or the first page if it is undefined. The caller
+   * owns the buffers.
+   */
   async page(from: Buffer | undefined, slots: Slots, limits: PageLimits): Promise<RecordPage> {
     const cursor = this.#store.cursor(rangeBehind(from, slots));
     const records: PagedRecord[] = [];

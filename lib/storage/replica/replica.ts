@@ -1,10 +1,11 @@
 /**
- * The records of one node. Every change of a key goes through `mutate`: one synchronous step reads
- * the record, decides, draws the dot and hands the new row to the storage, so that actor, epoch,
- * stamp and record always belong together (rule: actor lifetime). What is not yet committed lies in
- * the overlay: the next change of the key builds on it; a reader waits until it is committed, so
- * that no client sees what a crash could take back. When a commit fails the overlay is dropped and
- * the epoch renewed in the same turn.
+ * The local replica: all records stored on this node. `mutate` reads a record, executes the write,
+ * allocates its dot and submits the new row in one synchronous step, so that actor, epoch,
+ * timestamp and record stay consistent (rule: actor lifetime).
+ *
+ * Uncommitted rows are held in an overlay. Later writes build on them, but readers wait for the
+ * commit so that no client sees data that a crash could undo. If a commit fails, the overlay is
+ * dropped and the epoch is renewed in the same tick.
  */
 import { own } from '../../base/bytes.ts';
 import { after, type Later, nothing, outcomeOf } from '../../base/later.ts';
@@ -64,12 +65,12 @@ export interface ReplicaOptions extends RowsOptions {
 }
 
 export interface Decision<T> {
-  /** The new record; undefined changes nothing. */
+  /** The record to store, or undefined to leave the key unchanged. */
   readonly record?: Record;
   readonly result: T;
 }
 
-/** The state of a key, from `rows.change`. */
+/** The arguments that `RowStore.change` passes to its callback. */
 interface Found {
   readonly row: Buffer | undefined;
   readonly pending: Pending | undefined;
@@ -83,7 +84,7 @@ export class Replica {
   readonly #follower: RecordFollower | undefined;
   readonly background: ReplicaOptions['background'];
   readonly actors: ActorRule;
-  /** Shared with the hints for other nodes, which are stored in the same way. */
+  /** Shared with the hint store, which stores its rows the same way. */
   readonly rows: Rows;
   readonly issuers: Issuers;
   readonly peerStamps: PeerStamps;
@@ -92,9 +93,9 @@ export class Replica {
   readonly plainReader: PlainReader;
   readonly elements: ElementWatch;
   readonly readAhead: ReadAhead;
-  /** What happens to records without a client's decision. */
+  /** Background changes to records, such as expiry and purging. */
   readonly upkeep: Upkeep;
-  /** Several keys at once. */
+  /** Multi-key access for transactions. */
   readonly drafts: Drafts;
   readonly #changes: RowChanges;
 
@@ -157,7 +158,7 @@ export class Replica {
     this.drafts = new Drafts(this.rows, this.#changes, this.elements, draftsPorts);
   }
 
-  /** The flushes in force. */
+  /** The current flush timestamp of each database. */
   get flushed(): FlushStamps {
     return this.#flushes.inForce;
   }
@@ -166,29 +167,34 @@ export class Replica {
     return this.rows.cacheBytes;
   }
 
-  /** The value that a plain GET shows, once it is committed. */
+  /** Returns the value that GET would return, waiting for it to commit if necessary. */
   readVisible(place: Place): Later<Visible | undefined> {
     return this.rows.read(place, (row) => {
       return row && this.plainReader.visibleIn(place.db, row);
     });
   }
 
-  /** The record without flushed siblings, once it is committed; its bytes are the caller's. */
+  /**
+   * Returns a copy of the record without flushed siblings, waiting for it to commit if necessary.
+   */
   readRecord(place: Place): Later<Record> {
     return this.look(place, (held) => held.copy());
   }
 
-  /** Passes the committed row to `look`, for one turn. */
+  /**
+   * Calls `inspect` with the latest row, which is valid only during the call. Returns the result
+   * once that row is committed.
+   */
   look<T>(place: Place, look: (held: HeldRow) => T): Later<T> {
     return this.rows.read(place, (row) => look(new HeldRow(row, this.flushed.of(place.db))));
   }
 
-  /** Reads the records with these `hash32` ahead. */
+  /** Loads the cached records with these `hash32` values into the CPU cache. */
   prefetch(hashes: Uint32Array): void {
     this.rows.prefetch(hashes);
   }
 
-  /** The same by their places. */
+  /** Like `prefetch`, but takes objects with record keys. */
   prefetchOf(about: readonly { readonly place: Place }[]): void {
     const hashes = new Uint32Array(about.length);
     for (let at = 0; at < about.length; at += 1) hashes[at] = about[at]?.place.memoryHash ?? 0;
@@ -196,14 +202,15 @@ export class Replica {
   }
 
   /**
-   * The newest committed row if it is in memory, as a view for this turn; empty if there is none,
-   * undefined if `look` must be asked. Does not wait for a row that is being written.
+   * Returns the latest committed row if it is in memory, as a view valid for this tick. Returns an
+   * empty buffer if the key is absent, or undefined if the caller must use `inspect`. Never waits
+   * for an in-flight write.
    */
   glance(place: Place): Buffer | undefined {
     return this.rows.glance(place);
   }
 
-  /** As `glance`, for a client's key without a place, and only from the cache. */
+  /** Like `peek`, but takes a client key and checks only the record cache. */
   cached(hash32: number, db: number, key: Buffer): Buffer | undefined {
     return this.rows.cached(hash32, db, key);
   }
@@ -214,9 +221,10 @@ export class Replica {
   }
 
   /**
-   * Changes one key. `decide` runs once, now or later, and its outcome is stored in the same turn.
-   * The result comes when the row it is based on, and the new one, are committed. With `overwrite`
-   * a corrupt record counts as none, so that it can be replaced.
+   * Performs a read-modify-write of one key. `execute` runs exactly once, possibly asynchronously,
+   * and its record is submitted in the same tick. The result is returned once both the old and new
+   * rows are committed. With `overwrite`, a corrupt record is treated as absent so that it can be
+   * replaced.
    */
   mutate<T>(
     place: Place,
@@ -237,13 +245,16 @@ export class Replica {
         return this.#overCorrupt(place, (all) => change(row, pending, all));
       if (row === undefined || collectionIn(row) === 0) return change(row, pending);
       if (this.elements.collections.findSummarized(place)) return change(row, pending);
-      // The key is held meanwhile, so this stays its row.
+      // The key stays locked while the collection loads, so this row remains current.
       const kept = own(row);
       return after(this.#withCollection(place, kept), () => change(kept, pending));
     });
   }
 
-  /** Returns the decision, or throws `full` if it adds much data and the disk has no space. */
+  /**
+   * Returns the mutation unchanged, or throws `full` if it adds a large amount of data that does
+   * not fit on disk.
+   */
   ifFits<T extends Decision<unknown>>(current: Current, decision: T): T {
     const bytes = decision.record === undefined ? 0 : valueBytes(decision.record);
     if (hasSpaceFor(this.#space, bytes)) return decision;
@@ -251,7 +262,10 @@ export class Replica {
     return decision;
   }
 
-  /** The key may have had elements, which would show again unless the write has seen them. */
+  /**
+   * Overwrites a corrupt record. It may have been a collection, so the write must supersede any
+   * elements to keep them from reappearing.
+   */
   #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): Later<Step<T>> {
     const { collections } = this.elements;
     return after(this.#withCollection(place, undefined), () => {
@@ -269,7 +283,8 @@ export class Replica {
     const holes = isEnded ? collections.holesOf(place) : [];
     const pending = this.#changes.replace(this.rows, place, row, current, record);
     if (pending.hasFailed) collections.forgetKey(place);
-    // Corrupt rows go with their collection, so that the same elements can be written again.
+    // Delete the collection's corrupt element rows too, so that those elements can be written
+    // again.
     for (const hole of holes) outcomeOf(() => this.upkeep.dropCorrupt(hole), nothing, nothing);
     return pending;
   }
@@ -282,9 +297,9 @@ export class Replica {
   }
 
   /**
-   * The fast path of an unconditional SET: the value replaces everything held, usually without
-   * decoding it. `value` is borrowed. undefined if the held row is not in memory or the value has
-   * expired; then use `mutate`.
+   * Fast path for an unconditional SET: replaces all siblings, usually without decoding them.
+   * `value` may be borrowed. Returns undefined if the row is not in memory, the key is a collection
+   * or the value has already expired; use `mutate` then.
    */
   overwrite(place: Place, value: Visible): Pending | undefined {
     const found = this.#isPast(value.expireAtMs) ? undefined : this.rows.atHand(place);
@@ -297,7 +312,10 @@ export class Replica {
     return this.#changes.store(this.rows, place, held, row, noted);
   }
 
-  /** undefined if this is not the usual case. */
+  /**
+   * Builds the new row directly from the old row's bytes. Returns undefined if the record must be
+   * decoded.
+   */
   #successorOf(
     place: Place,
     held: Buffer | undefined,
@@ -329,10 +347,11 @@ export class Replica {
   }
 
   /**
-   * Merges a record from a peer into the one held here. With `overwrite` a corrupt record counts
-   * as none. Returns the merged record, without flushed siblings, once it is committed.
-   * `incoming` is borrowed for the call. The values of the result are those of `incoming` if it has
-   * no others; otherwise all are copies that belong to the caller.
+   * Merges a peer's record into the local one and returns the result, without flushed siblings,
+   * once it is committed. With `overwrite`, a corrupt local record is treated as absent.
+   *
+   * `incoming` is borrowed for the call. The result shares its values if both have the same
+   * siblings; otherwise the values are copies owned by the caller.
    */
   absorb(
     place: Place,
@@ -343,8 +362,8 @@ export class Replica {
   }
 
   /**
-   * Like `absorb`, for a copy that no operation on this node depends on. Fails with `full` if it
-   * adds data for which the disk has no space.
+   * Like `merge`, for a copy that no local operation depends on. Fails with `full` if it adds more
+   * data than the disk has space for.
    */
   absorbIfFits(
     place: Place,
@@ -370,9 +389,9 @@ export class Replica {
   }
 
   /**
-   * The fast path of a replicated write: a record with one value that supersedes everything held is
-   * stored as it came. `record` is in its stored form and borrowed. undefined if it is another kind
-   * of record or the held row is not in memory; then use `absorb`.
+   * Fast path for replication: a single-value record that supersedes the local one is stored
+   * without decoding. `record` is encoded and may be borrowed. Returns undefined for any other
+   * record, or if the local row is not in memory; use `merge` then.
    */
   applySuccessor(place: Place, record: Buffer): Pending | undefined {
     if (!hasSpaceFor(this.#space, record.length)) return undefined;
@@ -395,7 +414,7 @@ export class Replica {
     incoming: Record,
     checksSpace: boolean,
   ): Step<Record> {
-    // Another owner has not removed its row yet; here it would only be removed once more.
+    // Ignore a dead element that the sender has not cleaned up yet. It would only be removed again.
     const isNew = row === undefined && corrupt === undefined;
     if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
     const current = this.#changes.current(place, row);
@@ -412,32 +431,33 @@ export class Replica {
     return { pending: this.#changes.write(this.rows, place, undefined, undefined), result };
   }
 
-  /** Hides everything written to these databases so far; settles when that is committed. */
+  /** Hides everything written to these databases so far, and resolves on commit. */
   flush(dbs: readonly number[], stamp?: Stamp): Later<void> {
     return this.#flushes.flush(dbs, stamp);
   }
 
   /**
-   * Takes over a flush that a peer knows. It takes effect at once; settles when it is committed.
+   * Applies a flush reported by a peer. It takes effect immediately, and the result resolves on
+   * commit.
    */
   raiseFlush(db: number, stamp: Stamp): Later<void> {
     return this.#flushes.hear(db, stamp);
   }
 
-  /** As `raiseFlush`, without waiting: later writes share its commit or come after it. */
+  /** Like `raiseFlush`, but does not wait. Later writes commit with the flush or after it. */
   hearFlush(db: number, stamp: Stamp): void {
     if (stamp <= this.flushed.of(db)) return;
     outcomeOf(() => this.raiseFlush(db, stamp), nothing, nothing);
   }
 
-  /** At open: the flush stamps found in the storage. */
+  /** Installs the flush timestamps read from storage at startup. */
   restoreFlushed(stamps: FlushStamps): void {
     this.#flushes.restore(stamps);
   }
 
   /**
-   * A commit failed: drops all pending changes and renews the epoch, because their dots must not be
-   * used again.
+   * Drops all uncommitted changes after a failed commit, and renews the epoch so that their dots
+   * are never reused.
    */
   takeBack(): void {
     this.rows.takeBack();
@@ -448,8 +468,8 @@ export class Replica {
   }
 
   /**
-   * The storage was reopened: failed changes, and flushes, may be there after all, so everything is
-   * read again.
+   * Clears the caches after storage is reopened, because failed writes and flushes may have been
+   * persisted after all.
    */
   reopened(): void {
     this.rows.forget();
@@ -457,12 +477,12 @@ export class Replica {
     this.#flushes.reread();
   }
 
-  /** The stamps of what is not stored any more. */
+  /** Last write timestamps of purged keys. */
   get pastLives(): PastLives {
     return this.#changes.pastLives;
   }
 
-  /** Calls back once no step waits for the disk to read its record. */
+  /** Calls `run` once no operation is waiting for a disk read. */
   onIdle(run: () => void): void {
     this.rows.onIdle(run);
   }

@@ -1,7 +1,6 @@
 /**
- * Turns what was decided about one key into a row, and hands it to the storage with all that
- * changes in the same batch: its row in the agenda, the tallies, the hash trees. What follows the
- * rows in memory learns of it in the same turn.
+ * Encodes a key's new record as a row and submits it together with the matching cleanup index,
+ * counter and Merkle tree updates. In-memory observers are notified in the same tick.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
@@ -58,12 +57,15 @@ export class RowChanges {
     this.#elementIssuers = { actors: new ElementActors(actors), clock };
   }
 
-  /** The sources of dots for a key, or for an element. */
+  /** Returns the dot source to use, which differs for top-level keys and elements. */
   issuersOf({ isElement }: Place): Issuers {
     return isElement ? this.#elementIssuers : this.#issuers;
   }
 
-  /** The input of a decision. The elements of a key are known if they are in memory. */
+  /**
+   * Builds the state that a write executes against. It includes the elements' version vector if the
+   * collection is cached.
+   */
   current(place: Place, row: Buffer | undefined): CurrentRow {
     const nowMs = this.#options.system.clock.wallMs();
     const current = new CurrentRow(
@@ -80,7 +82,7 @@ export class RowChanges {
     return current;
   }
 
-  /** The record of a decision takes the place of this row. */
+  /** Replaces `row` with `record`, computing the new record state and cleanup time. */
   replace<T>(
     sink: RowSink<T>,
     place: Place,
@@ -94,7 +96,10 @@ export class RowChanges {
     return this.write(sink, place, row, { standing, agendaAtMs, mine, record });
   }
 
-  /** Hands the change to the storage: the row, its agenda rows, its tallies. */
+  /**
+   * Writes `next`, or deletes the row if it is undefined, and updates the cleanup index and
+   * counters.
+   */
   write<T>(
     sink: RowSink<T>,
     place: Place,
@@ -107,7 +112,7 @@ export class RowChanges {
     return this.store(sink, place, previous, row, next);
   }
 
-  /** As `write`, for a row in its stored form. */
+  /** Like `write`, for a row that is already encoded. */
   store<T>(
     sink: RowSink<T>,
     place: Place,

@@ -1,8 +1,8 @@
 /**
- * Walks over the stored records in their order, slot by slot, for SCAN and RANDOMKEY. A cursor is
- * slot * 2^32 + hash32 and names the first position not yet shown, so nothing is remembered between
- * two pages; all keys of one step (`positionStep`) come in one page, so a key that was there
- * throughout is never skipped and never shown twice at rest.
+ * Iterates over stored records in key order for SCAN and RANDOMKEY. A cursor is the first position
+ * (slot * 2^32 + hash32) not yet returned, so the server keeps no state between pages. A page never
+ * splits a `scanCursorStep`, so a key that exists throughout the scan is never skipped, and is not
+ * repeated if the data is unchanged.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -46,22 +46,23 @@ export interface RingPage {
   readonly entries: readonly RingEntry[];
 }
 
-/** Positions up to, not including, `to`, and only those in `slots`. */
+/** The scan positions [`from`, `to`), restricted to `slots`. */
 export interface Stretch {
   readonly from: number;
   readonly to: number;
-  /** If left out, all slots. */
+  /** Defaults to all slots. */
   readonly slots?: SlotSet | undefined;
 }
 
-/** The position after all others. */
+/** Exclusive upper bound of all scan positions. */
 export const positionEnd = slotCount * 2 ** 32;
 
 /** How many rows are read at once. */
 const chunkRows = 256;
 /**
- * How many records a page may skip because other databases are in between: a multiple of its count,
- * and at least some milliseconds' worth, for a client that looks for few keys among many.
+ * Limits the rows examined per page, including those of other databases, to a multiple of the
+ * requested count. The minimum allows a few milliseconds of work so that sparse scans make
+ * progress.
  */
 const workFactor = 10;
 const workMin = 2048;
@@ -78,8 +79,8 @@ export class Scanner {
   }
 
   /**
-   * About `count` visible keys of `db`, from a position on. Corrupt records are passed over: this
-   * node is asked alone, and must still show the others.
+   * Returns about `count` visible keys of `db`, starting at position `from`. Corrupt records are
+   * skipped, because no other replica is consulted and the remaining keys must still be listed.
    */
   async page(db: number, from: number, count: number): Promise<ScanPage> {
     const keys: Buffer[] = [];
@@ -94,9 +95,9 @@ export class Scanner {
   }
 
   /**
-   * About `count` entries of `db` in a stretch of positions. Deleted and expired records are
-   * included, because another replica may still show their keys: the entry of a key with the
-   * highest (order, stamp) decides.
+   * Returns about `count` entries of `db` for a scan across replicas. Deleted and expired records
+   * are included because another replica may still have the key; the entry with the highest (order,
+   * timestamp) wins.
    */
   async ringPage(db: number, stretch: Stretch, count: number): Promise<RingPage> {
     const entries: RingEntry[] = [];
@@ -130,8 +131,8 @@ export class Scanner {
   }
 
   /**
-   * Passes whole steps to `take` until it has taken `count`; returns where to continue. Reads only
-   * slots that were asked for.
+   * Passes rows from the requested slots to `take` until it has accepted `count`, stopping only at
+   * a cursor step boundary. Returns the position at which to resume.
    */
   async #walk(
     { from, to, slots }: Stretch,
@@ -171,13 +172,13 @@ export class Scanner {
       } finally {
         await cursor.close();
       }
-      // Many slots without a record are passed in one go.
+      // Skip runs of empty slots with a single seek.
       start = nextWanted(work > before ? end : await this.#firstFrom(end, to), slots);
     }
     return undefined;
   }
 
-  /** The position of the first record from this one on; `to` if there is none before that. */
+  /** Returns the position of the first record in [`from`, `to`), or `to` if there is none. */
   async #firstFrom(from: number, to: number): Promise<number> {
     if (from >= to) return to;
     const cursor = this.#store.cursor(dataRange(from, to));
@@ -189,7 +190,9 @@ export class Scanner {
     }
   }
 
-  /** A key of `db`, the first one after a random position; undefined if there is none. */
+  /**
+   * Returns the first key of `db` after a random position, or undefined if the database is empty.
+   */
   async randomKey(db: number): Promise<Buffer | undefined> {
     if (this.#store.tally(tallyLive(db)) === 0) return undefined;
     const start = this.#system.random.u48() % positionEnd;
@@ -205,7 +208,10 @@ export class Scanner {
     return undefined;
   }
 
-  /** undefined if the key is in another database, or the row that of an element. */
+  /**
+   * Parses the key and verifies the row. Returns undefined for elements and for keys in other
+   * databases.
+   */
   #parsed(db: number, key: Buffer, row: Buffer): DataKey | undefined {
     const parsed = parseDataKey(key);
     if (parsed.db !== db || parsed.element.length > 0) return undefined;
@@ -223,7 +229,10 @@ function unlessCorrupt<T>(read: () => T): T | undefined {
   }
 }
 
-/** Where to go on if the last of these rows are elements of one key; undefined: with the next. */
+/**
+ * If the page ends with several elements of one collection, returns the key to seek to in order to
+ * skip the rest.
+ */
 function behindElements(rows: readonly Put[]): Buffer | undefined {
   const [early, last] = [rows.at(-elementsMany)?.key, rows.at(-1)?.key];
   if (early === undefined || last === undefined || !isElement(early)) return undefined;
@@ -231,17 +240,17 @@ function behindElements(rows: readonly Put[]): Buffer | undefined {
   return headOf(early).equals(head) ? elementRange(head).to : undefined;
 }
 
-/** Reading past so many rows costs as much as a new cursor. */
+/** Skipping this many rows costs as much as opening a new cursor. */
 const elementsMany = 8;
 
-/** The first position from this one on that is in one of the slots. */
+/** Returns the first position at or after `position` that is in one of the slots. */
 function nextWanted(position: number, slots: SlotSet | undefined): number {
   if (slots === undefined) return position;
   const slot = slots.nextFrom(slotAt(position));
   return Math.max(position, slot * 2 ** 32);
 }
 
-/** The first position behind this one that is in none of the slots. */
+/** Returns the first position after `position` that is outside the slots. */
 function endOfWanted(position: number, slots: SlotSet | undefined): number {
   if (slots === undefined) return positionEnd;
   let slot = slotAt(position) + 1;

@@ -1,11 +1,10 @@
 /**
- * What happens to records without a client asking, in bounded steps: an expired key stops being
- * counted, and what a flush has hidden is removed. The agendas have one row per record that needs
- * attention, in the order of the instants. Readers never depend on it: expiry is exact for them by
- * the clock.
+ * Performs active expiry and background cleanup in bounded steps: it removes expired keys from the
+ * key counts and deletes flushed records. Due records are found through the time-ordered cleanup
+ * indexes. Reads never depend on the sweeper, because they check expiry against the clock.
  *
- * A node that is alone has the only copy of everything, so nothing can bring back what is dead, and
- * it is forgotten at once. Several owners forget it together (replication/antientropy/reaper.ts).
+ * A single node purges dead records immediately, since no replica can resurrect them. With several
+ * owners, purging requires their agreement (replication/antientropy/reaper.ts).
  */
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
@@ -26,16 +25,19 @@ import type { Pending } from './rows/overlay.ts';
 import type { Deed } from './upkeep.ts';
 
 const periodMs = 100;
-/** Records looked at in one step; then clients have their turn. */
+/** Number of records processed before yielding to clients. */
 const stepRecords = 250;
-/** How long a tombstone is kept where no other node needs it, so that seldom one is read for it. */
+/**
+ * How long a single node keeps a tombstone. The delay keeps the reads needed for purging
+ * infrequent.
+ */
 const deletedMs = 3000;
-/** After how long a row that was left in an agenda is looked at again. */
+/** Delay before a skipped cleanup index entry is examined again. */
 const lapMs = 20_000;
 
 export interface SweeperOptions {
   readonly databases: number;
-  /** No other node holds anything of this one's data, or may bring some. */
+  /** True if no other node holds, or could send, a copy of this node's data. */
   isAlone(): boolean;
 }
 
@@ -54,16 +56,16 @@ export class Sweeper {
   #stopped = false;
   #deadAtMs = Number.NEGATIVE_INFINITY;
   #revivedAtMs = Number.NEGATIVE_INFINITY;
-  /** Called for each key whose time is over, on every owner. */
+  /** Called on every owner for each key that expires. */
   onExpired: (place: Place) => void = nothing;
   /**
-   * Called for a key that does not agree with its elements: it has some that its delete or its
-   * string had not seen, or it is there without any.
+   * Called for a key that is inconsistent with its elements: a deleted or string key with live
+   * elements, or a collection with none.
    */
   onHidden: (head: Place) => void = nothing;
-  /** Since start, or CONFIG RESETSTAT. */
+  /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;
-  /** Records deleted because they were dead and this node alone, since start. */
+  /** Number of dead records purged in single-node mode since startup. */
   forgotten = 0;
 
   constructor(replica: Replica, store: Store, system: System, options: SweeperOptions) {
@@ -80,10 +82,11 @@ export class Sweeper {
     this.#reclaimed = FlushStamps.none(options.databases);
   }
 
-  /** `reclaimed`: the flushes whose space is known to be reclaimed. */
+  /** Starts sweeping. `reclaimed` holds the flushes whose records have already been deleted. */
   start(reclaimed: FlushStamps): void {
     this.#reclaimed = reclaimed;
-    // Clients wait to hear of what expires. A flush or a long list takes minutes to clean up.
+    // Run expiry independently: clients wait for its notifications, while cleaning up a flush or a
+    // large list can take minutes.
     this.#timer = this.#system.timers.every(periodMs, () => {
       this.#expiring ??= this.#unlessRefused(() => this.#expire()).finally(() => {
         this.#expiring = undefined;
@@ -104,19 +107,19 @@ export class Sweeper {
     await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.dead.stop()]);
   }
 
-  /** While the storage refuses, the agendas stay as they are. */
+  /** Runs `work` and only logs storage errors. Its index entries remain, so it is retried later. */
   async #unlessRefused(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      this.#system.log.debug('sweep put off', { reason: error.message });
+      this.#system.log.debug('sweep postponed', { reason: error.message });
     }
   }
 
   async #expire(): Promise<void> {
     const nowMs = this.#system.clock.wallMs();
-    // What expires by now and is not stored yet must not be passed over.
+    // Wait for pending writes so that the scan does not skip entries that are already due.
     await this.#store.readable();
     await this.#attendTo('expires', nowMs);
   }
@@ -129,11 +132,11 @@ export class Sweeper {
     await this.#forgetDead();
     await this.#revive();
     const isWorn = this.#reclaiming === undefined && this.#replica.rows.isFilterWorn;
-    // A scan would keep the tables that a compaction replaces on the disk.
+    // Do not scan during a compaction, because the snapshot would pin the replaced tables on disk.
     if (isWorn && this.#store.state === 'ok' && !this.#store.isCompacting) this.#store.recount();
   }
 
-  /** Removes what flushes have hidden; a restart begins anew if this was not finished. */
+  /** Deletes flushed records. If interrupted by a restart, it starts over. */
   async #reclaim(): Promise<void> {
     const { flushed } = this.#replica;
     const isAlone = this.#options.isAlone();
@@ -144,7 +147,10 @@ export class Sweeper {
     await this.#store.write([sealMeta(reclaimedMetaName, flushed.encode(), crc32)]);
   }
 
-  /** What was deleted, and what expired while others owned it too. */
+  /**
+   * On a single node, purges tombstones and records that were only marked as expired, for example
+   * while they had other owners.
+   */
   async #forgetDead(): Promise<void> {
     const { clock } = this.#system;
     if (!this.#options.isAlone() || clock.monotonicMs() < this.#deadAtMs + deletedMs) return;
@@ -153,7 +159,7 @@ export class Sweeper {
     await this.#attendTo('deleted', clock.wallMs() - deletedMs);
   }
 
-  /** A clock that ran ahead has noted values as expired that are not: they count again. */
+  /** Restores records that were wrongly marked as expired while the clock was running ahead. */
   async #revive(): Promise<void> {
     const { clock } = this.#system;
     if (clock.monotonicMs() < this.#revivedAtMs + lapMs) return;
@@ -166,7 +172,10 @@ export class Sweeper {
     await this.#due[agenda].each(untilMs, (keys) => this.#steps(agenda, keys));
   }
 
-  /** False: it had to end early. */
+  /**
+   * Processes index entries in batches. Returns false if interrupted by shutdown or a storage
+   * failure.
+   */
   async #steps(agenda: Agenda, keys: readonly Buffer[]): Promise<boolean> {
     for (let at = 0; at < keys.length; at += stepRecords) {
       if (this.#stopped || this.#store.state === 'fenced') return false;
@@ -175,7 +184,7 @@ export class Sweeper {
     return true;
   }
 
-  /** Settles when what it has come to is committed. */
+  /** Processes one batch of index entries and waits for the changes to commit. */
   async #step(agenda: Agenda, keys: readonly Buffer[]): Promise<void> {
     const forget = this.#options.isAlone();
     const others: Promise<void>[] = [];
@@ -198,7 +207,10 @@ export class Sweeper {
     await Promise.all([last?.answer(undefined), ...others]);
   }
 
-  /** False: a dead key has elements, which have to go first. */
+  /**
+   * Removes the elements of a dead key. Returns false if some remain, so the key cannot be purged
+   * yet.
+   */
   async #isEmpty(place: Place): Promise<boolean> {
     const row = this.#replica.rows.glance(place);
     const isOfTime =
@@ -211,7 +223,7 @@ export class Sweeper {
     this.onExpired(place);
   }
 
-  /** A dead key goes after its elements. */
+  /** Processes one index entry. A dead key is purged only after its elements. */
   async #attend(agenda: Agenda, agendaKey: Buffer, place: Place): Promise<void> {
     const mustBeEmpty = agenda !== 'expires' && !place.isElement && this.#options.isAlone();
     if (mustBeEmpty && !(await this.#isEmpty(place))) return;
@@ -220,11 +232,15 @@ export class Sweeper {
     );
   }
 
-  /** What a flush has hidden goes without asking other owners. */
+  /**
+   * Chooses the action for a due record. Flushed records are deleted without consulting other
+   * owners.
+   */
   #upkeepOf(place: Place, stored: StoredRecord, forgotten: boolean): Deed {
     const isAlone = this.#options.isAlone();
     const hasElements = !place.isElement && this.#replica.rows.mayHoldElements(place);
-    // One that expires is only noted as dead: to remove its elements takes time.
+    // An expiring collection is only marked as dead for now, because removing its elements takes
+    // time.
     const isKept = isAlone && hasElements && !isOver(stored.standing);
     if (forgotten) return isKept ? 'keep' : 'delete';
     const { standing, agendaAtMs } = standingOf(stored.record, this.#system.clock.wallMs());
@@ -233,10 +249,11 @@ export class Sweeper {
       this.forgotten += 1;
       return 'delete';
     }
-    // It is not due after all, the clock has stepped back; or others have come to own it.
+    // The state is unchanged if the clock has stepped back, or if the record has gained other
+    // owners.
     const isSame =
       standing === stored.standing && (isOver(standing) || agendaAtMs === stored.agendaAtMs);
-    // Its elements may be gone.
+    // The key is live again, but its elements may already have been removed.
     if (isOver(stored.standing) && !isOver(standing) && !place.isElement) this.onHidden(place);
     return isSame ? 'keep' : 'restand';
   }

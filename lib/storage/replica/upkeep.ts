@@ -1,7 +1,6 @@
 /**
- * What happens to stored records without a client's decision: their bookkeeping is renewed, dead
- * ones are forgotten, and copies that this node need not hold any more are dropped. None of this
- * draws a dot.
+ * Background changes to stored records: refreshing their state, purging dead records, and dropping
+ * copies that this node no longer owns. None of these operations allocates a dot.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
@@ -26,7 +25,10 @@ import type { Pending } from './rows/overlay.ts';
 import { RowBatch } from './rows/row-batch.ts';
 import { nonEmpty, type Rows } from './rows/rows.ts';
 
-/** What becomes of a row. `restand`: its bookkeeping follows from the record and the clock. */
+/**
+ * The action to take on a row. `restand` recomputes its state and cleanup time from the record and
+ * the clock.
+ */
 export type Deed = 'keep' | 'restand' | 'delete';
 
 export interface UpkeepOptions {
@@ -47,9 +49,9 @@ export class Upkeep {
   }
 
   /**
-   * Rewrites the bookkeeping of the newest row, or deletes it, for the sweeper and the scanner.
-   * Draws no dot and does not change the record. `decide` runs in the key's order, in the turn of
-   * the change; `forgotten`: a flush has hidden all that the record knows.
+   * Refreshes the status of a key's latest row or deletes the row, as chosen by `decide`. The
+   * record itself is not modified. `decide` runs in the key's queue order, in the same tick as the
+   * change. `isFlushed` is true if a flush hides the record's entire history.
    */
   maintain(
     place: Place,
@@ -71,9 +73,9 @@ export class Upkeep {
   }
 
   /**
-   * The usual case of `maintain`: the only value of a record has expired, and its row is in memory.
-   * The record is marked as expired or, with `forget`, deleted. undefined if this is another case:
-   * also where the key may have elements, which it has replaced and which go before it.
+   * Fast path of `maintain` for a cached record whose only value has expired. Marks it as expired,
+   * or deletes it if `purge` is set. Returns undefined in all other cases, including when leftover
+   * elements may have to be removed first.
    */
   expire(place: Place, dueAtMs: number, forget: boolean): Pending | undefined {
     const row = nonEmpty(this.#rows.atHand(place) ?? emptyBytes);
@@ -92,9 +94,8 @@ export class Upkeep {
   }
 
   /**
-   * Deletes a record that this node need no longer hold, if its row is still the one that the
-   * caller knows. Its actors go with it, so later writes of the key use new ones (rule: actor
-   * lifetime).
+   * Deletes a record that this node no longer needs, provided that `precondition` holds for its
+   * row. Its local actors are deleted with it, so later writes use new ones (rule: actor lifetime).
    */
   drop(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
     return this.#changeIf(place, isStill, () => undefined);
@@ -104,7 +105,9 @@ export class Upkeep {
     return this.drop(place, (held) => held.equals(row));
   }
 
-  /** Removes the actors that have no value left in the record, under the same condition. */
+  /**
+   * Prunes actors without a sibling from the version vector, provided that `precondition` holds.
+   */
   prune(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
@@ -112,7 +115,10 @@ export class Upkeep {
     });
   }
 
-  /** Lets a key cover these writes to its elements, which are over, under the same condition. */
+  /**
+   * Extends the key's version vector to cover the dead element writes in `seen`, provided that
+   * `precondition` holds.
+   */
   cover(place: Place, seen: VersionVector, isStill: (row: Buffer) => boolean): Later<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
@@ -120,7 +126,9 @@ export class Upkeep {
     });
   }
 
-  /** `next`: what is stored instead; undefined: nothing. */
+  /**
+   * If `precondition` holds, stores the result of `next`, or deletes the row if that is undefined.
+   */
   #changeIf(
     place: Place,
     isStill: (row: Buffer) => boolean,
@@ -133,8 +141,8 @@ export class Upkeep {
   }
 
   /**
-   * Forgets these actors of the record's past, whatever has been written meanwhile, and for `forMs`
-   * also what arrives of them.
+   * Prunes the actors in `past` regardless of intervening writes, and strips them from incoming
+   * records for `forMs`.
    */
   forgetPast(place: Place, past: VersionVector, forMs: number): Later<void> {
     this.#options.forgotten.note(place, past, forMs);
@@ -149,14 +157,14 @@ export class Upkeep {
     });
   }
 
-  /** Deletes whatever is there, readable or not. */
+  /** Deletes the row unconditionally, even if it is corrupt. */
   remove(place: Place): Later<void> {
     return this.#rows.change(place, 'overwrite', (row) => {
       return { pending: this.#changes.write(this.#rows, place, row, undefined), result: undefined };
     });
   }
 
-  /** Deletes a corrupt record that this node need not hold; false if there is none. */
+  /** Deletes the row only if it is corrupt. Returns true if it was deleted. */
   dropCorrupt(place: Place): Later<boolean> {
     return this.#rows.change(place, 'overwrite', (_, _pending, corrupt) => {
       if (corrupt === undefined) return { pending: undefined, result: false };
@@ -167,7 +175,7 @@ export class Upkeep {
     });
   }
 
-  /** Removes the rows that `choose` picks, in one turn with its decision. */
+  /** Atomically deletes the rows selected by `choose`, in the same tick as the selection. */
   removeRows(
     places: readonly Place[],
     choose: (find: (place: Place) => Buffer | undefined) => readonly Place[],

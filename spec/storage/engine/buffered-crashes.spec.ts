@@ -1,6 +1,7 @@
 /**
- * What a crash leaves of a buffered storage, against a model that knows every state that the map has
- * ever had: it must be one of these, none older than what was promised.
+ * Model-based crash test for `BufferedStorage`. The model records every state that storage has been
+ * in. The recovered state must be one of them, and must include every write that was acknowledged
+ * as durable.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -16,7 +17,10 @@ const bufferBytes = 2 ** 12;
 const ends = ['process', 'power', 'stop'] as const;
 const everything = { from: Buffer.of(0), to: Buffer.of(255) };
 
-/** At times it says that it has dropped something, so that the log is read further back. */
+/**
+ * A simulated disk that can falsely report data loss on open, which makes recovery replay older log
+ * frames.
+ */
 class DoubtfulDisk extends SimStorage {
   doubts = false;
 
@@ -34,10 +38,10 @@ class Model {
   readonly #random;
   #life = 0;
   #storage: BufferedStorage;
-  /** As texts, the newest last. */
+  /** Every state since the last start, serialized, oldest first. */
   #states = [''];
   #rows = new Map<string, string>();
-  /** Indices of states: acknowledged, and on the disk. */
+  /** Indexes into `#states` of the last acknowledged state and the last synced state. */
   #written = 0;
   #synced = 0;
   #count = 0;
@@ -53,7 +57,10 @@ class Model {
     return this.#random.below(count);
   }
 
-  /** The map is what it was at one moment, not before `#written`; it goes on from there. */
+  /**
+   * Opens storage, checks that it recovered a known state no older than `#written`, and continues
+   * from that state.
+   */
   async start(): Promise<void> {
     this.#storage = this.#process();
     const doubts = this.below(2) === 0;
@@ -71,7 +78,7 @@ class Model {
     this.#synced = 0;
   }
 
-  /** A process that may not get as far as to serve. */
+  /** Starts a process and crashes it, possibly in the middle of recovery. */
   async tryToStart(): Promise<void> {
     this.disk.doubts = this.below(2) === 0;
     void this.#process().open();
@@ -109,7 +116,10 @@ class Model {
     this.#synced = Math.max(this.#synced, at);
   }
 
-  /** A cursor shows the moment in which it was made, and a read the newest row. */
+  /**
+   * Checks that a point read returns the latest row and that a cursor sees the state at its
+   * creation.
+   */
   async look(): Promise<void> {
     const cursor = this.#storage.cursor(everything);
     const expected = this.#states.at(-1);
@@ -124,11 +134,11 @@ class Model {
     if (kind === 'stop') {
       await this.time.run(this.#storage.close());
       this.#synced = this.#written;
-      // The machine may go down any time later.
+      // A clean shutdown must also survive a later power failure.
       this.#die('power');
       return;
     }
-    // One that is under way may be there or not.
+    // A batch that is in flight during the crash may or may not survive.
     if (this.below(2) === 0) this.#begin(false).catch(nothing);
     await this.time.advance(this.below(8));
     this.#die(kind);
@@ -154,7 +164,7 @@ class Model {
   #process(): BufferedStorage {
     const life = this.#life;
     const system = this.time.system(() => life === this.#life);
-    // The engine is opened again every now and then.
+    // These small limits make the engine reopen frequently.
     return new BufferedStorage(this.disk, system, {
       bufferBytes,
       historyBytesMax: bufferBytes / 4,
@@ -163,14 +173,14 @@ class Model {
   }
 }
 
-/** Every row has a number of its own, and is filled up with points. */
+/** Serializes a state. Each value is a unique number padded with dots, which are stripped here. */
 function textOf(rows: ReadonlyMap<string, string>): string {
   const texts = [...rows].map(([key, row]) => `${key}=${row.replace(/\.+/, '')}`);
   return texts.sort().join(' ');
 }
 
-describe('a buffered storage that crashes', () => {
-  it('finds a moment again that is not older than what it has promised', async () => {
+describe('BufferedStorage crash recovery', () => {
+  it('recovers a consistent state that includes every durably acknowledged write', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
         const model = new Model(seed);

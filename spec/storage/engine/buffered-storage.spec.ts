@@ -43,8 +43,8 @@ async function simRig(): Promise<StorageRig> {
   };
 }
 
-describe('a row that was written lately', () => {
-  it('is at hand until it has moved, and only once it is committed', async () => {
+describe('BufferedStorage reads of recent writes', () => {
+  it('serves a row from memory after it commits and until it is flushed', async () => {
     const { storage, run } = await simRig();
     const key = Buffer.from('a');
     const recent = () => storage.recent(key)?.toString();
@@ -65,7 +65,7 @@ describe('a row that was written lately', () => {
     await run(storage.close());
   });
 
-  it('is never lent if it is so long that readers keep it without a copy', async () => {
+  it('never returns a buffer view of a row so large that readers would keep it without copying', async () => {
     const time = new VirtualTime(7);
     const disk = new SimStorage(time.timers(), time.random);
     const system = time.system(() => true);
@@ -84,7 +84,7 @@ describe('a row that was written lately', () => {
     await time.run(storage.close());
   });
 
-  it('is not taken for gone, or for an older one, while the storage is being closed', async () => {
+  it('fails a read during close instead of returning a missing or stale row', async () => {
     const { storage, run } = await simRig();
     const key = Buffer.from('a');
     await run(storage.open());

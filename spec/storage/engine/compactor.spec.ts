@@ -8,7 +8,7 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const mb = 1024 * 1024;
 
-/** `failures`: what the first compactions end with. */
+/** Creates a compactor over fake storage. The first compactions throw the errors in `failures`. */
 function compacting({
   failures = [] as StoreError[],
   pieceMs = 10,
@@ -40,8 +40,8 @@ function compacting({
   return { compactor, ranges, time };
 }
 
-describe('the space of deleted rows', () => {
-  it('is given back once it is a good part of the whole', async () => {
+describe('Compactor', () => {
+  it('compacts once an eighth of the data has been deleted', async () => {
     const { compactor, ranges, time } = compacting();
     for (let at = 0; at < 11; at += 1) compactor.count(mb, 0);
     await time.advance(100);
@@ -51,7 +51,7 @@ describe('the space of deleted rows', () => {
     expect(ranges.length).to.equal(4);
   });
 
-  it('is left to the rows that come in their place', async () => {
+  it('does not compact while new rows keep replacing deleted ones', async () => {
     const { compactor, ranges, time } = compacting();
     for (let at = 0; at < 1000; at += 1) {
       compactor.count(mb, 0);
@@ -61,7 +61,7 @@ describe('the space of deleted rows', () => {
     expect(ranges).to.deep.equal([]);
   });
 
-  it('is given back when no more is deleted, even if it is little', async () => {
+  it('compacts a small amount of garbage once deletes have stopped', async () => {
     const { compactor, ranges, time } = compacting();
     compactor.count(2 * mb, 0);
     await time.advance(4000);
@@ -70,7 +70,7 @@ describe('the space of deleted rows', () => {
     expect(ranges.length).to.equal(4);
   });
 
-  it('is given back if the last of it was deleted during a long compaction', async () => {
+  it('compacts again when more rows were deleted during a long compaction', async () => {
     const { compactor, ranges, time } = compacting({ pieceMs: 3000 });
     compactor.count(50 * mb, 0);
     await time.advance(100);
@@ -79,21 +79,21 @@ describe('the space of deleted rows', () => {
     expect(ranges.length).to.equal(8);
   });
 
-  it('is reclaimed after overwrites of the same size have stopped', async () => {
+  it('compacts after same-size overwrites have stopped', async () => {
     const { compactor, ranges, time } = compacting();
     compactor.count(50 * mb, 50 * mb);
     await time.advance(11_000);
     expect(ranges.length).to.equal(4);
   });
 
-  it('is reclaimed from hints as well as records', async () => {
+  it('compacts hints as well as records', async () => {
     const { compactor, ranges, time } = compacting();
     compactor.count(50 * mb, 0);
     await time.advance(100);
     expect(ranges.at(-1)?.to.compare(familyRange('hint').to)).to.equal(1);
   });
 
-  it('is reclaimed on a full disk as soon as no scan holds a snapshot', async () => {
+  it('compacts on a full disk as soon as no scan holds a snapshot', async () => {
     const disk = { isFull: true, isScanning: true };
     const { compactor, ranges, time } = compacting({ disk });
     compactor.count(mb, mb);
@@ -104,7 +104,7 @@ describe('the space of deleted rows', () => {
     expect(ranges.length).to.equal(4);
   });
 
-  it('is given back later if the disk was too full for that', async () => {
+  it('retries a compaction that failed because the disk was full', async () => {
     const { compactor, ranges, time } = compacting({
       failures: [new StoreError('full'), new StoreError('closed')],
     });

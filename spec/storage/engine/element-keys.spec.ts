@@ -13,7 +13,7 @@ import {
 import { dataKey, justAbove, metaKey, parseDataKey } from '../../../lib/storage/engine/keys.ts';
 import type { Range } from '../../../lib/storage/engine/storage.ts';
 
-/** Short names of few different bytes, so that one is often the beginning of another. */
+/** Generates names from a small alphabet, so that one is often a prefix of another. */
 const some = (maxLength: number) =>
   fc
     .array(fc.constantFrom(0, 1, 2, 0x7f, 0xfe, 0xff), { maxLength })
@@ -29,8 +29,8 @@ const head = fc.tuple(place, name).map(([where, key]) => dataKey(where, key));
 const inside = (key: Buffer, { from, to }: Range): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
-describe('the keys of elements', () => {
-  it('give back the key, the kind and the name', () => {
+describe('element key encoding', () => {
+  it('round-trips the collection key, element kind and element name', () => {
     fc.assert(
       fc.property(place, name, kind, name, (where, key, of, element) => {
         const itsHead = dataKey(where, key);
@@ -43,7 +43,7 @@ describe('the keys of elements', () => {
     );
   });
 
-  it('lie in the range of their own key and kind, and in no other', () => {
+  it('places an element only in the key range of its own collection and kind', () => {
     fc.assert(
       fc.property(head, head, kind, kind, name, (one, other, of, asked, element) => {
         const made = elementKey(one, of, element);
@@ -55,7 +55,7 @@ describe('the keys of elements', () => {
     );
   });
 
-  it('lie in the order of the bytes of their names', () => {
+  it('sorts element keys bytewise by element name', () => {
     fc.assert(
       fc.property(head, kind, name, name, (of, which, a, b) => {
         const order = Buffer.compare(a, b);
@@ -68,7 +68,7 @@ describe('the keys of elements', () => {
     );
   });
 
-  it('are laid out as documented, for ever', () => {
+  it('encodes element keys in the documented on-disk format', () => {
     const of = dataKey({ slot: 0x0102, hash32: 0x0a0b0c0d, db: 5 }, Buffer.from('kk'));
     const made = Object.keys(elementKinds).map((each) =>
       elementKey(of, each as ElementKind, Buffer.from('n')).toString('hex', of.length),
@@ -76,7 +76,7 @@ describe('the keys of elements', () => {
     expect(made).to.deep.equal(['016e', '026e', '036e', '046e', '056e']);
   });
 
-  it('refuse other bytes as corrupt', () => {
+  it('rejects a malformed element key as corrupt', () => {
     const of = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
     for (const bad of [of, Buffer.concat([of, Buffer.of(99)]), metaKey('a name long enough')]) {
       expect(() => parseElement(bad)).to.throw(StoreError);

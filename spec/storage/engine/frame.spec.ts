@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { entryLength } from '../../../lib/storage/engine/log/frame.ts';
 
-describe('a frame of the commit log', () => {
-  it('has entries that end at multiples of 8 bytes, also behind the longest value', () => {
+describe('commit log frames', () => {
+  it('aligns entries to 8 bytes, even for the largest value', () => {
     const longest = 2 ** 31 - 1;
     for (const bytes of [0, 1, 4, 5, 100, longest]) {
       const length = entryLength(0, bytes);

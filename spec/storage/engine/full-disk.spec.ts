@@ -1,4 +1,6 @@
-/** A real full disk: needs the right to mount one, so it is skipped for anybody but root. */
+/**
+ * Tests against a real full disk. They mount a small tmpfs, so they are skipped unless run as root.
+ */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +21,10 @@ import { LogBook, silentLog } from '../../support/logs.ts';
 const run = promisify(execFile);
 const system = realSystem(silentLog);
 
-/** Reports a backlog that the ballast cannot cover, so the store waits for space from outside. */
+/**
+ * Reports a compaction backlog larger than the ballast, so the store must wait for space to be
+ * freed externally.
+ */
 class BackloggedStorage extends LevelStorage {
   override async checkpointBytes(): Promise<number> {
     return Number.POSITIVE_INFINITY;
@@ -37,14 +42,14 @@ async function fillUp(path: string): Promise<void> {
   expect(failure).to.include({ code: 'ENOSPC' });
 }
 
-/** Makes empty files until the disk holds no more. */
+/** Creates empty files until the file system runs out of inodes. */
 async function takeAllFiles(folder: string): Promise<void> {
   const isMade = (index: number): Promise<boolean> =>
     failureOf(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
   for (let index = 0; await isMade(index); index += 1);
 }
 
-describe('a store on a disk that fills up', () => {
+describe('Store on a full disk', () => {
   let directory = '';
 
   before(async function () {
@@ -70,7 +75,7 @@ describe('a store on a disk that fills up', () => {
     await rm(directory, { recursive: true });
   });
 
-  it('refuses writes, serves reads, and loses nothing once there is room', async () => {
+  it('rejects writes but serves reads on a full disk, and recovers without loss once space is freed', async () => {
     let reopened = (): void => undefined;
     const lifted = new Promise<void>((resolve) => {
       reopened = resolve;
@@ -114,7 +119,7 @@ describe('a store on a disk that fills up', () => {
     expect(await readdir(join(directory, 'data'))).to.include.members(['ballast', 'level']);
   });
 
-  it('serves reads while the disk can hold no more files, whatever its free bytes', async () => {
+  it('serves reads when the disk has free bytes but no free inodes', async () => {
     const log = new LogBook();
     const lifted = new Deferred<void>();
     const store = new Store(
@@ -143,7 +148,7 @@ describe('a store on a disk that fills up', () => {
     await store.close();
   });
 
-  it('serves reads after a restart on a disk that can hold no more files', async () => {
+  it('serves reads after restarting on a disk with no free inodes', async () => {
     const lifted = new Deferred<void>();
     const start = async (): Promise<Store> => {
       const engine = new BackloggedStorage(join(directory, 'data'), system);
@@ -169,7 +174,7 @@ describe('a store on a disk that fills up', () => {
     await store.close();
   });
 
-  it('takes writes again with the room that a failed compaction holds', async () => {
+  it('resumes writes by deleting the output of a failed compaction', async () => {
     const lifted = new Deferred<void>();
     const store = new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
       ...storeOptions,
@@ -179,7 +184,8 @@ describe('a store on a disk that fills up', () => {
     await store.open();
     const writer = new Writer(store, system);
     await writer.write('kept', 'v');
-    // No table of the map, and LevelDB removes such a file only when something else has succeeded.
+    // Simulate an orphaned table. LevelDB deletes such files only after a successful open or
+    // compaction.
     await fillUp(join(directory, 'data', 'level', '999999.ldb'));
     const isRefused = (index: number): Promise<boolean> =>
       failureOf(writer.write(`k${index}`, 'v'.repeat(2000))).then((error) => error !== undefined);
@@ -192,7 +198,7 @@ describe('a store on a disk that fills up', () => {
     await store.close();
   });
 
-  it('serves reads of everything after a restart, and takes writes once there is room', async function () {
+  it('serves all data after restarting on a full disk, and resumes writes once space is freed', async function () {
     this.timeout(120_000);
     let reopened = (): void => undefined;
     const lifted = new Promise<void>((resolve) => {
@@ -218,12 +224,12 @@ describe('a store on a disk that fills up', () => {
         count += page.length;
       }
       await cursor.close();
-      // The write during which the disk failed may be there.
+      // The write that hit the full disk may have been applied.
       expect(count).to.be.within(kept.length, kept.length + 1);
     };
     const kept: string[] = [];
     let store = await start();
-    // What is left fills enough tables for the engine to compact them, again with each opening.
+    // Leave space for enough tables that LevelDB starts a compaction every time it opens.
     await writeFile(join(directory, 'filler'), Buffer.alloc(144 * 1024 * 1024));
     const writer = new Writer(store, system);
     for (let index = 0; store.state !== 'fenced'; index += 1) {
@@ -234,7 +240,7 @@ describe('a store on a disk that fills up', () => {
     await expectAll(store);
     for (let restart = 0; restart < 2; restart += 1) {
       await store.close();
-      // Whatever room there is, another program takes it.
+      // Simulate another program using up all remaining space.
       await fillUp(join(directory, `more${restart}`));
       store = await start();
       expect(store.state).to.equal('fenced');

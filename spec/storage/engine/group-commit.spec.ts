@@ -14,7 +14,7 @@ interface Batch {
   readonly changes: readonly RowChange[];
 }
 
-/** Notes when each batch began, and whether it was synced. */
+/** Records when each batch started and whether it was synced. */
 class WatchedStorage extends SimStorage {
   readonly batches: Batch[] = [];
   nowMs: () => number = () => 0;
@@ -53,7 +53,7 @@ const change = (name: string) => ({
 });
 
 describe('group commit', () => {
-  it('puts what belongs together into one batch, however much it is, and nothing else', async () => {
+  it('commits an atomic group of writes as its own batch, even above the size limit', async () => {
     const { time, storage, commit } = await started('no');
     const many = Array.from({ length: 1500 }, (_, at) => change(`${at}`));
     const before = commit.write([change('before')], []);
@@ -70,7 +70,7 @@ describe('group commit', () => {
     expect(storage.batches.map(({ sync }) => sync)).to.deep.equal([true, true]);
   });
 
-  it('syncs once a second with everysec, also when nothing more is written', async () => {
+  it('syncs within a second with appendfsync everysec, even if writes have stopped', async () => {
     const { time, storage, commit } = await started('everysec');
     for (let count = 0; count < 5; count += 1) {
       await time.run(commit.write([change('a')], []));
@@ -85,7 +85,7 @@ describe('group commit', () => {
     expect((storage.batches.at(-1)?.atMs ?? 0) - (first?.atMs ?? 0)).to.be.at.most(1010);
   });
 
-  it('syncs nothing with appendfsync no, until it is asked', async () => {
+  it('syncs only on request with appendfsync no', async () => {
     const { time, storage, commit } = await started('no');
     await time.run(commit.write([change('a')], []));
     await time.advance(5000);
@@ -95,7 +95,7 @@ describe('group commit', () => {
     expect(storage.batches.map(({ sync }) => sync)).to.deep.equal([false, true]);
   });
 
-  it('makes up for what is unsynced when appendfsync becomes stricter', async () => {
+  it('syncs outstanding writes when appendfsync changes to a stricter mode', async () => {
     for (const mode of ['always', 'everysec'] as const) {
       const { time, storage, commit } = await started('no');
       await time.run(commit.write([change('a')], []));
@@ -105,7 +105,7 @@ describe('group commit', () => {
     }
   });
 
-  it('syncs a new ceiling before the old one is used up', async () => {
+  it('syncs a new timestamp ceiling before the clock reaches the old one', async () => {
     let last = 0;
     const { time, storage, commit } = await started('no', () => last);
     await time.run(commit.write([change('a')], []));
@@ -116,7 +116,7 @@ describe('group commit', () => {
     expect(commit.committed.ceiling).to.equal(last + 10_000 * 4096);
   });
 
-  it('keeps the ceiling near a clock that is ahead of time, as after a restart', async () => {
+  it('keeps the timestamp ceiling close to wall time across rapid restarts', async () => {
     let last = 0;
     const { time, commit } = await started('no', () => last);
     const nowStamp = stampOf(time.system().clock.wallMs());
@@ -128,7 +128,7 @@ describe('group commit', () => {
     expect(commit.committed.ceiling).to.be.below(nowStamp + 15_000 * 4096);
   });
 
-  it('begins at the end of the turn, and what comes meanwhile shares the next batch', async () => {
+  it('starts a batch at the end of the tick and groups later writes into the next batch', async () => {
     const { time, storage, commit } = await started('no');
     commit.write([change('a')], []);
     commit.write([change('b')], []);
@@ -141,7 +141,7 @@ describe('group commit', () => {
     expect(sizes).to.deep.equal([3, 3]);
   });
 
-  it('keeps the last rows of the window and no more', async () => {
+  it('deletes batch rows as they leave the retention window', async () => {
     const { time, storage, commit, crc32 } = await started('no');
     const number = batchRowsMax + 100;
     const rows = [100, 101, 102, 103].map((old) => ({ key: batchKey(old), row: Buffer.of(1) }));

@@ -1,13 +1,16 @@
-/** Opens directories in a process of their own, because a damaged one may end it. */
+/**
+ * Inspects data directories in a child process, because opening a corrupt one may abort the
+ * process.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { root, runsTypeScript } from '../../support/root.ts';
 import type { Outcome } from './inspect-store.ts';
 
 export interface End {
-  /** What killed the process; null = it ended by itself. */
+  /** The signal that killed the child, or null if it exited by itself. */
   readonly signal: string | null;
-  /** Of the directories that it got through. */
+  /** One result for each directory that the child finished inspecting. */
   readonly outcomes: readonly Outcome[];
 }
 

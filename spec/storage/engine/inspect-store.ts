@@ -1,6 +1,6 @@
 /**
- * Opens the stores in the directories it is given, waits for the verdict and reads everything; one
- * line of JSON each. A process of its own, because damage can make the engine abort.
+ * Opens the store in each given directory, waits for its integrity scan, reads every record and
+ * prints one line of JSON. It runs as a separate process because corruption can make LevelDB abort.
  */
 import { StoreError } from '../../../lib/base/errors.ts';
 import { realSystem } from '../../../lib/base/runtime/system.ts';
@@ -16,9 +16,9 @@ export interface Outcome {
   readonly opened: boolean;
   readonly sound: boolean;
   readonly problems: number;
-  /** Records that are said not to exist. */
+  /** Number of written records that the store reports as absent. */
   readonly missing: number;
-  /** Records with another value than the one written. */
+  /** Number of records whose value differs from the value written. */
   readonly wrong: number;
 }
 

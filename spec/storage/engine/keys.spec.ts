@@ -34,7 +34,7 @@ const inside = (key: Buffer, { from, to }: Range): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('storage keys', () => {
-  it('give back what they were made of', () => {
+  it('round-trips all fields of a data key', () => {
     fc.assert(
       fc.property(place, bytes, bytes, (where, key, element) => {
         const parsed = parseDataKey(dataKey(where, key, element));
@@ -43,7 +43,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('are found by the key of a client, if that is short, and by no other', () => {
+  it('matches a data key only to its own client key, and only if that key is under 128 bytes', () => {
     const similar = fc.uint8Array({ maxLength: 3, max: 2 }).map((array) => Buffer.from(array));
     const some = fc.oneof(similar, similar, bytes);
     const db = fc.integer({ min: 0, max: 2 });
@@ -59,7 +59,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('of hints lie by target, then as the records they are about', () => {
+  it('sorts hint keys by target node, then by data key', () => {
     const target = fc.uint8Array({ minLength: 20, maxLength: 20 }).map((id) => Buffer.from(id));
     fc.assert(
       fc.property(target, target, place, place, bytes, (one, other, a, b, key) => {
@@ -78,7 +78,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('are laid out as documented, for ever', () => {
+  it('encodes storage keys in the documented on-disk format', () => {
     const key = dataKey({ slot: 0x0102, hash32: 0x0a0b0c0d, db: 5 }, Buffer.from('kk'));
     expect(key.toString('hex')).to.equal('6401020a0b0c0d05026b6b');
     expect(agendaKey('expires', 0x010203040506, key).toString('hex')).to.equal(
@@ -91,7 +91,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('lie in the order of slot, hash32 and db', () => {
+  it('sorts data keys by slot, hash32 and database', () => {
     fc.assert(
       fc.property(place, place, bytes, bytes, (a, b, keyA, keyB) => {
         const order = a.slot - b.slot || a.hash32 - b.hash32 || a.db - b.db;
@@ -102,7 +102,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('keep every element of a key apart from every other key', () => {
+  it('encodes distinct key and element pairs as distinct storage keys', () => {
     fc.assert(
       fc.property(place, bytes, bytes, bytes, bytes, (where, keyA, keyB, elementA, elementB) => {
         fc.pre(!keyA.equals(keyB) || !elementA.equals(elementB));
@@ -112,7 +112,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('fall into the ranges of their position, slot and family', () => {
+  it('places a data key within the ranges of its scan position, slot and key family', () => {
     fc.assert(
       fc.property(place, bytes, (where, key) => {
         const made = dataKey(where, key);
@@ -130,7 +130,7 @@ describe('storage keys', () => {
     );
   });
 
-  it('put an agenda in the order of its instants, the last one included', () => {
+  it('selects cleanup index keys by time, with an inclusive upper bound', () => {
     const key = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('k'));
     const at = agendaKey('deleted', 1000, key);
     expect(parseAgendaKey(at)).to.deep.equal({ atMs: 1000, dataKey: key });
@@ -140,7 +140,7 @@ describe('storage keys', () => {
     expect(isCounted(at)).to.equal(false);
   });
 
-  it('have hashes that tell the elements of a key apart, and depend on the secret', () => {
+  it('gives the elements of a key distinct hashes that depend on the secret', () => {
     for (const length of [0, 5, 127, 128, 300]) {
       const key = Buffer.alloc(length, 0xff);
       const of = (name: string): Buffer =>
@@ -152,7 +152,7 @@ describe('storage keys', () => {
     }
   });
 
-  it('refuse bytes that are no key as corrupt', () => {
+  it('rejects malformed storage keys as corrupt', () => {
     const sound = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
     const cases = [
       Buffer.alloc(0),

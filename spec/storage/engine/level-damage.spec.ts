@@ -1,8 +1,7 @@
 /**
- * The real engine over files that were damaged while nobody looked. Whatever is flipped: the store
- * refuses to open with a StoreError, or it opens and is not sound, or nothing was lost. It never
- * answers wrong bytes, never says "not found" while it claims to be sound, and never ends the process
- * by one of the engine's assertions.
+ * Opens real LevelDB files that were corrupted offline. The store must either fail to open with a
+ * `StoreError`, report the damage, or have lost nothing. It must never return wrong data, miss a
+ * record while claiming to be intact, or abort on a LevelDB assertion.
  */
 
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
@@ -29,14 +28,14 @@ function storeIn(directory: string): Store {
 
 async function inspect(directories: readonly string[]): Promise<readonly Outcome[]> {
   const { signal, outcomes } = await inspectInChild(directories);
-  expect(signal, 'nothing ends the process').to.equal(null);
+  expect(signal, 'the child process must not abort').to.equal(null);
   expect(outcomes).to.have.length(directories.length);
   return outcomes;
 }
 
 const whole: Outcome = { opened: true, sound: true, problems: 0, missing: 0, wrong: 0 };
 
-describe('a store over damaged LevelDB files', () => {
+describe('Store with corrupt LevelDB files', () => {
   let home: string;
   let copies = 0;
 
@@ -92,22 +91,22 @@ describe('a store over damaged LevelDB files', () => {
     return directory;
   }
 
-  it('is sound when nothing was damaged', async () => {
+  it('reports undamaged files as intact', async () => {
     expect(await inspect([await copy()])).to.deep.equal([whole]);
   });
 
-  /** As if the last process had died: nothing tells what it has left. */
+  /** Removes the clean shutdown marker, as if the previous process had crashed. */
   const unmarked = (directory: string): Promise<void> => rm(join(directory, 'clean-stop'));
 
   const files: readonly (readonly [string, RegExp, isUnmarked?: boolean])[] = [
     ['log', /level\/\d+\.log$/],
-    ['log of a process that died', /level\/\d+\.log$/, true],
+    ['log after a crash', /level\/\d+\.log$/, true],
     ['table', /level\/\d+\.ldb$/],
     ['MANIFEST', /level\/MANIFEST-\d+$/],
     ['CURRENT', /level\/CURRENT$/],
   ];
   for (const [name, pattern, isUnmarked = false] of files) {
-    it(`never takes a damaged ${name} for the truth`, async () => {
+    it(`never returns wrong data or hides a loss with a corrupt ${name}`, async () => {
       const directories: string[] = [await halved(pattern)];
       for (const [seed, bytesCount] of [1, 1, 1, 20, 20, 200].entries()) {
         directories.push(await flipped(pattern, seed, bytesCount));
@@ -121,7 +120,7 @@ describe('a store over damaged LevelDB files', () => {
     });
   }
 
-  it('says which file is damaged and what to do when a power cut has emptied the MANIFEST', async () => {
+  it('names the file and the remedy when a power failure has emptied the MANIFEST', async () => {
     const directory = await copy();
     await truncate(await pathOf(directory, /level\/MANIFEST-\d+$/), 0);
     const failure = await storeIn(directory)
@@ -130,7 +129,7 @@ describe('a store over damaged LevelDB files', () => {
     expect(String(failure)).to.match(/level\/MANIFEST-\d+ is damaged \(it is cut off\): restore/);
   });
 
-  it('refuses a log that was copied behind itself, and can read it without the copy', async () => {
+  it('rejects a log that was appended to itself, and salvages it without loss', async () => {
     const directory = await copy();
     await unmarked(directory);
     const path = await pathOf(directory, /level\/\d+\.log$/);
@@ -142,7 +141,7 @@ describe('a store over damaged LevelDB files', () => {
     expect(outcomes[0]).to.include({ opened: true, missing: 0, wrong: 0 });
   });
 
-  it('is not sound with half a log, a damaged marker or a damaged watermark', async () => {
+  it('reports damage for a truncated log, a corrupt shutdown marker or a corrupt watermark', async () => {
     const halfALog = await halved(/level\/\d+\.log$/);
     await unmarked(halfALog);
     const outcomes = await inspect([
@@ -160,7 +159,7 @@ describe('a store over damaged LevelDB files', () => {
       storeOptions,
     );
 
-  it('takes from the commit log what a damaged log of the engine has lost', async () => {
+  it('recovers rows lost from a corrupt LevelDB log by replaying the commit log', async () => {
     const store = buffered(join(home, 'moved'));
     await store.open();
     const writer = new Writer(store, system);
@@ -189,7 +188,7 @@ describe('a store over damaged LevelDB files', () => {
     await reopened.close();
   });
 
-  it('misses what a damaged end of the commit log has cut off, by what is left behind it', async () => {
+  it('counts the batches lost from a corrupt commit log tail using the frames that follow', async () => {
     const store = buffered(join(home, 'running'));
     await store.open();
     const writer = new Writer(store, system);
@@ -210,12 +209,12 @@ describe('a store over damaged LevelDB files', () => {
     await reopened.close();
   });
 
-  it('does not care about damage to the engine’s own old log', async () => {
+  it('ignores corruption in the diagnostic LOG file of LevelDB', async () => {
     const [outcome] = await inspect([await flipped(/level\/LOG$/, 1, 20)]);
     expect(outcome).to.include({ sound: true, missing: 0 });
   });
 
-  it('notices that the whole map has gone while the small files stayed', async () => {
+  it('reports data loss when the LevelDB directory is missing but the watermark remains', async () => {
     const directory = await copy();
     await rm(join(directory, 'level'), { recursive: true });
     await unmarked(directory);
@@ -227,24 +226,24 @@ describe('a store over damaged LevelDB files', () => {
     await store.close();
   });
 
-  it('remembers that a process died before it had read everything, until one has', async () => {
+  it('keeps the unread marker file from each open until the integrity scan completes', async () => {
     const directory = await copy();
     const isUnread = async (): Promise<boolean> => (await readdir(directory)).includes('unread');
     const store = storeIn(directory);
     await store.open();
-    expect(await isUnread(), 'from the opening on').to.equal(true);
+    expect(await isUnread(), 'after opening').to.equal(true);
     expect(await store.verified).to.deep.equal({ sound: true });
-    expect(await isUnread(), 'after reading everything').to.equal(false);
+    expect(await isUnread(), 'after the scan').to.equal(false);
     await store.close();
     const another = storeIn(directory);
     await another.open();
-    expect(await isUnread(), 'after a death').to.equal(true);
+    expect(await isUnread(), 'after reopening').to.equal(true);
     expect(await another.verified).to.deep.equal({ sound: true });
-    expect(await isUnread(), 'after reading everything again').to.equal(false);
+    expect(await isUnread(), 'after the second scan').to.equal(false);
     await another.close();
   });
 
-  it('is refused to another process', async () => {
+  it('prevents a second process from opening the same directory', async () => {
     const directory = await copy();
     const store = storeIn(directory);
     await store.open();
@@ -252,7 +251,7 @@ describe('a store over damaged LevelDB files', () => {
     await store.close();
   });
 
-  it('is opened by one of several that start at once, and the others hear why not', async () => {
+  it('lets one of several concurrent opens succeed and reports the lock to the others', async () => {
     for (let round = 0; round < 5; round++) {
       const stores = [1, 2, 3].map(() => storeIn(join(home, `together-${round}`)));
       const outcomes = await Promise.all(
@@ -268,7 +267,7 @@ describe('a store over damaged LevelDB files', () => {
     }
   });
 
-  /** Why a store does not open. */
+  /** Expects the store to fail to open, and returns the error text. */
   async function refusalOf(directory: string): Promise<string> {
     const failure = await storeIn(directory)
       .open()
@@ -277,7 +276,7 @@ describe('a store over damaged LevelDB files', () => {
     return String(failure);
   }
 
-  it('names what is in the way of opening', async () => {
+  it('reports ENOTDIR when the data directory path goes through a file', async () => {
     const path = join(await copy(), 'a-file');
     await writeFile(path, '');
     expect(await refusalOf(join(path, 'data'))).to.match(/ENOTDIR/);
@@ -291,7 +290,7 @@ describe('a store over damaged LevelDB files', () => {
     'level/\\d+\\.ldb',
   ];
   for (const name of needed) {
-    it(`names the file and what to do when a directory lies in the place of ${name}`, async () => {
+    it(`names the file and the remedy when ${name} is a directory`, async () => {
       const directory = await copy();
       const path = await pathOf(directory, new RegExp(`${name}$`));
       await rm(path);
@@ -303,7 +302,7 @@ describe('a store over damaged LevelDB files', () => {
     });
   }
 
-  it('refuses to go on without the engine’s log, which looks like one for people to read', async () => {
+  it('refuses to open when the write-ahead log of LevelDB has been deleted', async () => {
     const directory = await copy();
     const path = await pathOf(directory, /level\/\d+\.log$/);
     const rows = await readFile(path);
@@ -314,7 +313,7 @@ describe('a store over damaged LevelDB files', () => {
   });
 
   const changes: readonly (readonly [string, RegExp, (rows: Buffer) => Buffer, string])[] = [
-    ['a log cut short', /level\/\d+\.log$/, (rows) => rows.subarray(0, -1), 'it is cut off'],
+    ['a truncated log', /level\/\d+\.log$/, (rows) => rows.subarray(0, -1), 'it is cut off'],
     [
       'a log that ends in zeros',
       /level\/\d+\.log$/,
@@ -322,16 +321,19 @@ describe('a store over damaged LevelDB files', () => {
       'it has changed',
     ],
     ['an empty marker', /clean-stop$/, () => Buffer.alloc(0), 'it is cut off'],
-    ['an empty list of the files', /clean-files$/, () => Buffer.alloc(0), 'it is not whole'],
+    ['an empty file inventory', /clean-files$/, () => Buffer.alloc(0), 'it is not whole'],
   ];
-  /** As of a node that is its whole ring: to any other the ring gives back what is lost. */
+  /**
+   * Copies the directory and marks it as a single-node ring, which has no replicas to recover lost
+   * data from.
+   */
   const copyAlone = async (): Promise<string> => {
     const directory = await copy();
     await writeFile(join(directory, aloneName), '');
     return directory;
   };
 
-  it('refuses what a clean stop has not left so, until it is as it was', async () => {
+  it('refuses to start a single node whose files changed after a clean shutdown until they are restored', async () => {
     const directory = await copyAlone();
     for (const [what, pattern, change, why] of changes) {
       const path = await pathOf(directory, pattern);
@@ -345,7 +347,7 @@ describe('a store over damaged LevelDB files', () => {
     expect(await inspect([directory])).to.deep.equal([whole]);
   });
 
-  it('opens the same as a member of a ring, though a log was cut short', async () => {
+  it('opens a truncated log on a ring member but discards the shutdown marker', async () => {
     const directory = await copy();
     const path = await pathOf(directory, /level\/\d+\.log$/);
     await truncate(path, (await readFile(path)).length - 1);
@@ -354,7 +356,7 @@ describe('a store over damaged LevelDB files', () => {
     await store.close();
   });
 
-  it('refuses an older copy that was laid over later files, until they are gone', async () => {
+  it('refuses to open a backup restored over newer files until those files are removed', async () => {
     const directory = await copyAlone();
     const store = storeIn(directory);
     await store.open();
@@ -368,7 +370,7 @@ describe('a store over damaged LevelDB files', () => {
     expect(await inspect([directory])).to.deep.equal([whole]);
   });
 
-  it('opens what a version has left that notes no files, whatever an older list says', async () => {
+  it('ignores a stale file inventory after a shutdown by a release that writes none', async () => {
     const directory = await copy();
     const list = await readFile(join(directory, 'clean-files'));
     const store = storeIn(directory);
@@ -379,7 +381,7 @@ describe('a store over damaged LevelDB files', () => {
     expect(await inspect([directory])).to.deep.equal([whole]);
   });
 
-  it('leaves what it cannot open as it is: without CURRENT the engine would begin anew', async () => {
+  it('refuses to open without CURRENT and leaves the existing tables untouched', async () => {
     const directory = await copy();
     const path = await pathOf(directory, /level\/CURRENT$/);
     const current = await readFile(path);

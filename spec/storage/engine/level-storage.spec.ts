@@ -29,8 +29,8 @@ async function levelRig(): Promise<StorageRig & { readonly directory: string }> 
 storageContract('LevelStorage', levelRig);
 storeContract('LevelStorage', levelRig);
 
-describe('a slow disk', () => {
-  it('is read in the background, but for what is urgent', async () => {
+describe('LevelStorage on a slow disk', () => {
+  it('reads asynchronously from a slow disk unless the read is urgent', async () => {
     const { directory, system, end } = await levelRig();
     let nowMs = 0;
     const clock = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => nowMs++ };
@@ -51,8 +51,8 @@ describe('a slow disk', () => {
   });
 });
 
-describe('an empty row', () => {
-  it('is not empty in LevelDB, whose binding never frees the copy of an empty value', async () => {
+describe('LevelStorage with empty rows', () => {
+  it('stores an empty row as one byte to avoid a memory leak in the LevelDB binding', async () => {
     const rig = await levelRig();
     const key = Buffer.from('a');
     await rig.storage.open();

@@ -1,4 +1,4 @@
-/** What LevelDB's MANIFEST says, and how little is needed to say it. */
+/** Tests for parsing and compacting LevelDB's MANIFEST. */
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -38,8 +38,8 @@ function left(edit: EngineWriter, level: number, number: number): void {
   edit.varint(tags.tableLeft).varint(level).varint(number);
 }
 
-describe('the log of an engine', () => {
-  it('gives back its records, read whole or block by block', () => {
+describe('LevelDB log format', () => {
+  it('round-trips log records whether read at once or block by block', () => {
     const lengths = fc.oneof(
       fc.integer({ min: 0, max: 40 }),
       fc.integer({ min: blockBytes - 20, max: blockBytes + 20 }),
@@ -64,8 +64,8 @@ describe('the log of an engine', () => {
   });
 });
 
-describe('a MANIFEST', () => {
-  it('says the same in one edit', () => {
+describe('Manifest', () => {
+  it('preserves the set of live tables when compacted into a single edit', () => {
     const level = fc.integer({ min: 0, max: 6 });
     const number = fc.integer({ min: 1, max: 9 });
     const step = fc.oneof(
@@ -102,8 +102,8 @@ describe('a MANIFEST', () => {
   });
 });
 
-describe('a map that is too large to be read at each start', () => {
-  it('is refused if a table is missing or has another length', async () => {
+describe('startup check of a database too large to read in full', () => {
+  it('refuses to open when a table is missing or has the wrong size', async () => {
     const edit = new EngineWriter();
     for (const tag of [tags.logNumber, tags.nextFile, tags.lastSequence])
       edit.varint(tag).varint(1);
@@ -126,7 +126,7 @@ describe('a map that is too large to be read at each start', () => {
   });
 });
 
-/** Tables that came and went, as months of compaction leave them behind. */
+/** Inflates a MANIFEST with table additions and deletions, as months of compaction would. */
 async function grow(path: string): Promise<void> {
   const records = [...new EngineLogReader().records(await readFile(path))];
   const rounds = 40_000;
@@ -144,7 +144,7 @@ async function grow(path: string): Promise<void> {
   await writeFile(path, logOf(records));
 }
 
-describe('a start that finds a MANIFEST of months', () => {
+describe('startup with an oversized MANIFEST', () => {
   let home: string;
   let log: LogBook;
   const storage = (): LevelStorage => new LevelStorage(home, realSystem(log));
@@ -166,7 +166,7 @@ describe('a start that finds a MANIFEST of months', () => {
 
   afterEach(() => rm(home, { recursive: true }));
 
-  it('says so, shortens it, and finds everything', async () => {
+  it('logs a warning and shortens an oversized MANIFEST without losing data', async () => {
     await grow(await manifest());
     expect((await stat(await manifest())).size).to.be.above(16 * 1024 * 1024);
     const opened = storage();
@@ -180,7 +180,7 @@ describe('a start that finds a MANIFEST of months', () => {
     expect((await stat(await manifest())).size).to.be.below(1000);
   });
 
-  it('leaves it alone if another process has the storage open', async () => {
+  it('does not rewrite the MANIFEST while another process has the database open', async () => {
     const running = storage();
     await running.open();
     await grow(await manifest());

@@ -6,12 +6,15 @@ import { ObjectBuffer } from '../../../lib/storage/engine/log/object-buffer.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-/** A log whose files cannot be removed; a loop around its syncs ends here instead of never. */
+/**
+ * A commit log whose segments cannot be deleted. It throws after 100 syncs so that an infinite loop
+ * fails the test.
+ */
 class StuckLog extends CommitLog {
   syncs = 0;
   override async sync(): Promise<void> {
     this.syncs += 1;
-    if (this.syncs > 100) throw new Error('it syncs for ever');
+    if (this.syncs > 100) throw new Error('the log is being synced in an infinite loop');
     await super.sync();
   }
   override forget(): Promise<void> {
@@ -19,8 +22,8 @@ class StuckLog extends CommitLog {
   }
 }
 
-describe('rows on their way to the engine', () => {
-  it('stay where they are once anything has failed, and the failure is told once', async () => {
+describe('BufferFlusher', () => {
+  it('stops flushing the buffer after a failure and reports the failure once', async () => {
     const time = new VirtualTime(7);
     const { crc32 } = time.system(() => true).hashes;
     const engine = new SimStorage(time.timers(), time.random);

@@ -1,4 +1,4 @@
-/** Cursors over rows of which some have moved to the engine and some have not. */
+/** Tests cursors over a mix of buffered rows and rows already flushed to the engine. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
@@ -12,7 +12,7 @@ const slotsCount = 200;
 
 interface Kind {
   keyOf(slot: number, hash32: number, name: string): Buffer;
-  /** From a slot on, up to another one or to the end. */
+  /** Returns the key range of slots [`from`, `to`), or to the end if `to` is undefined. */
   rangeOf(from: number, to: number | undefined): Range;
 }
 
@@ -21,7 +21,7 @@ const records: Kind = {
   rangeOf: (from, to = 16384) => slotRange(from, to),
 };
 
-/** As many instants stand in for the slots; those of an agenda are some minutes apart. */
+/** Generates cleanup index keys, mapping consecutive slot numbers to times `stepMs` apart. */
 function due(stepMs: number): Kind {
   const startMs = 1_700_000_000_000;
   return {
@@ -55,7 +55,7 @@ class Model {
     return this.#random.below(count);
   }
 
-  /** Writes or deletes as many records; answers their keys. */
+  /** Writes or deletes `changesCount` random records and returns their keys. */
   async write(changesCount: number, slot = this.below(slotsCount)): Promise<Set<string>> {
     const changes: RowChange[] = [];
     for (let at = 0; at < changesCount; at += 1) {
@@ -71,7 +71,7 @@ class Model {
     return new Set(changes.map(({ key }) => mapKey(key)));
   }
 
-  /** As a cursor over the range would show them. */
+  /** Returns the rows that a cursor over the range should produce. */
   shown({ from, to }: Range, without: ReadonlySet<string> = new Set()): readonly string[] {
     const [first, end] = [mapKey(from), mapKey(to)];
     return [...this.rows]
@@ -96,10 +96,10 @@ class Model {
   }
 }
 
-describe('a cursor over rows in the object buffer and in the engine', () => {
+describe('MergingCursor', () => {
   const kinds = fc.constantFrom(records, due(7), due(900), due(100_000));
 
-  it('shows each as it was last written, in the order of the keys', async () => {
+  it('returns the latest version of each buffered or flushed row in key order', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(2 ** 31),
@@ -121,7 +121,7 @@ describe('a cursor over rows in the object buffer and in the engine', () => {
             const expected = model.shown(range);
             if (model.below(2) === 0) expect(await model.read(cursor)).to.deep.equal(expected);
             else {
-              // What is written meanwhile may show or not, and nothing else changes.
+              // Concurrent writes may or may not be visible, but must not affect other rows.
               const written = await model.write(60);
               const found = await model.read(cursor, written);
               expect(found).to.deep.equal(model.shown(range, written));
@@ -135,7 +135,7 @@ describe('a cursor over rows in the object buffer and in the engine', () => {
     );
   });
 
-  it('waits for the engine where a slot has more than a turn can copy', async () => {
+  it('waits for a flush when a slot has too many buffered rows to copy in one tick', async () => {
     const { time, storage } = new Model(1, 2 ** 20);
     await time.run(storage.open());
     const place = { slot: 7, hash32: 1, db: 0 };

@@ -80,7 +80,7 @@ describe('reclaiming disk space', () => {
     await written;
   });
 
-  it('lends the ballast to deletes when no space is left, and restores it', async () => {
+  it('releases the ballast file so that deletes work on a full disk, then restores it', async () => {
     await restart(30 * mb);
     quotaBytes = await usedBytes();
     await until('the ballast is lent', async () => (await usedBytes()) < quotaBytes - 20 * mb);

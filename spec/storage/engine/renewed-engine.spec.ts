@@ -1,4 +1,4 @@
-/** The engine behind the commit log is opened again and again, and no client notices. */
+/** Tests that periodically reopening the engine behind the commit log is invisible to clients. */
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ async function started(seed: number): Promise<StoreRig> {
   return rig;
 }
 
-/** Writes more than the engine may have as history. */
+/** Writes enough to push the engine's manifest past the reopen threshold. */
 async function fill(rig: StoreRig, round: number): Promise<void> {
   for (let index = 0; index < 20; index += 1) {
     await rig.run(rig.writer.write(`k${index}`, `${round} `.repeat(100)));
@@ -36,8 +36,8 @@ async function expectAll(rig: StoreRig, round: number): Promise<void> {
   }
 }
 
-describe('an engine that is opened again', () => {
-  it('is so whenever its history has grown, while reads and writes go on', async () => {
+describe('ReopeningEngine', () => {
+  it('reopens the engine when its manifest grows, without failing reads or writes', async () => {
     const rig = await started(1);
     for (let round = 1; round < 30; round += 1) {
       await fill(rig, round);
@@ -50,7 +50,7 @@ describe('an engine that is opened again', () => {
     expect(rig.disk.openings, 'while nothing is written').to.be.at.most(openings + 1);
   });
 
-  it('waits until cursors and snapshots have ended, which lack nothing', async () => {
+  it('postpones reopening the engine until all cursors and snapshots are closed', async () => {
     const rig = await started(2);
     await fill(rig, 1);
     await rig.time.advance(10 * lookEveryMs);
@@ -68,7 +68,7 @@ describe('an engine that is opened again', () => {
     await expectAll(rig, 2);
   });
 
-  it('lets reads wait if the disk fails just then, and takes writes again later', async () => {
+  it('makes reads wait when a reopen fails, and later resumes writes', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const rig = await started(seed);
       await fill(rig, 1);
@@ -86,7 +86,7 @@ describe('an engine that is opened again', () => {
     }
   });
 
-  it('takes from the commit log what it has lost by that', async () => {
+  it('recovers batches lost during a reopen from the commit log', async () => {
     const rig = await started(3);
     await fill(rig, 1);
     rig.disk.loseBatches = 100;
@@ -97,7 +97,7 @@ describe('an engine that is opened again', () => {
     expect(rig.store.lostRecords).to.equal(0);
   });
 
-  it('keeps the MANIFEST of LevelDB short', async function () {
+  it('keeps the LevelDB MANIFEST small under sustained writes', async function () {
     this.timeout(30_000);
     const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
     const system = realSystem(silentLog);
@@ -128,7 +128,7 @@ describe('an engine that is opened again', () => {
         const row = await store.get(keyOf(`k${index}`));
         expect(textOf(row)).to.equal(`${round} `.repeat(500));
       }
-      // Tables come and go.
+      // Compaction creates and deletes tables, which grows the MANIFEST.
       await storage.compact(dataRange());
       seen.add(await manifest());
     }

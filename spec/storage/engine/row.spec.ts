@@ -17,8 +17,8 @@ const nothing = { count: 0, low: 0, high: 0 };
 const seal = (key: Buffer, body: Buffer): Buffer =>
   sealRow(key, body.length, (target, at) => target.set(body, at), crc32);
 
-describe('sealed rows', () => {
-  it('keep their body', () => {
+describe('checksummed rows', () => {
+  it('round-trips the body of a checksummed row', () => {
     fc.assert(
       fc.property(bytes, bytes, (key, body) => {
         const row = seal(key, body);
@@ -28,7 +28,7 @@ describe('sealed rows', () => {
     );
   });
 
-  it('are corrupt after any flipped bit, of theirs or of their key', () => {
+  it('detects any flipped bit in a row or its key', () => {
     fc.assert(
       fc.property(bytes, bytes, fc.nat(), fc.nat(7), fc.boolean(), (key, body, at, bit, inKey) => {
         const row = seal(key, body);
@@ -40,14 +40,14 @@ describe('sealed rows', () => {
     );
   });
 
-  it('are corrupt when cut short', () => {
+  it('detects a truncated row', () => {
     const row = seal(Buffer.from('k'), Buffer.from('body'));
     for (let length = 0; length < row.length; length += 1) {
       expect(isSound(Buffer.from('k'), row.subarray(0, length), crc32)).to.equal(false);
     }
   });
 
-  it('of a later format are refused by its number', () => {
+  it('rejects a row in a newer format and reports the format number', () => {
     const key = Buffer.from('k');
     const row = seal(key, Buffer.from('body'));
     row[0] = 9;
@@ -56,10 +56,10 @@ describe('sealed rows', () => {
   });
 });
 
-describe('the running sum of rows', () => {
+describe('RowSetChecksum', () => {
   const rows = fc.array(fc.tuple(bytes, bytes), { maxLength: 20 });
 
-  it('does not depend on order, and forgets what is taken out', () => {
+  it('computes the same checksum regardless of row order and of rows added and then removed', () => {
     fc.assert(
       fc.property(rows, rows, (kept, gone) => {
         const one = new RowSum(nothing);
@@ -72,7 +72,7 @@ describe('the running sum of rows', () => {
     );
   });
 
-  it('shows two rows that changed by the same difference, which plain checksums hide', () => {
+  it('detects identical changes to two rows that would cancel out in an XOR of CRCs', () => {
     const [a, b] = [Buffer.from('key:a'), Buffer.from('key:b')];
     const rowsOf = (value: string) => [seal(a, Buffer.from(value)), seal(b, Buffer.from(value))];
     const crcOf = (row: Buffer): number => row.readUInt32BE(bodyEnd(row));
@@ -90,7 +90,7 @@ describe('the running sum of rows', () => {
     expect(sumOf(before).high).not.to.equal(sumOf(later).high);
   });
 
-  it('has no two hashes alike among many rows that differ little', () => {
+  it('produces no hash collisions among 20,000 similar rows', () => {
     const seen = new Set<string>();
     for (let index = 0; index < 20_000; index += 1) {
       const sum = new RowSum(nothing);
@@ -101,7 +101,7 @@ describe('the running sum of rows', () => {
     expect(seen.size).to.equal(20_000);
   });
 
-  it('obeys expected + difference(found, expected) = found', () => {
+  it('turns the expected totals into the found totals when their difference is added', () => {
     const sums = fc.record({
       count: fc.nat(),
       low: fc.integer(),
@@ -133,11 +133,11 @@ describe('batch rows', () => {
   };
   const key = batchKey(row.number);
 
-  it('give back what they were made of', () => {
+  it('round-trips all fields of a batch row', () => {
     expect(decodeBatchRow(key, encodeBatchRow(key, row, crc32), crc32)).to.deep.equal(row);
   });
 
-  it('say nothing when damaged', () => {
+  it('returns undefined for a batch row that is corrupt or under the wrong key', () => {
     const bad = encodeBatchRow(key, row, crc32);
     bad[5] = (bad[5] ?? 0) ^ 1;
     expect(decodeBatchRow(key, bad, crc32)).to.equal(undefined);

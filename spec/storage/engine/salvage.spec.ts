@@ -14,11 +14,11 @@ import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts
 
 const system = realSystem(silentLog);
 
-describe('a storage that is opened with what can be read', () => {
+describe('salvaging corrupt storage', () => {
   let home: string;
   let copies = 0;
 
-  /** Each opening leaves a table; the last one has the newest values. */
+  /** Each reopen flushes one table. The last table has the newest values. */
   before(async () => {
     home = await mkdtemp(join(tmpdir(), 'redynamo-'));
     const rows = new Map<string, Buffer>();
@@ -54,7 +54,10 @@ describe('a storage that is opened with what can be read', () => {
     return directory;
   }
 
-  /** What comes of those that are refused otherwise, now and at the next opening. */
+  /**
+   * For each directory that fails to open normally, returns the outcomes of the salvage and of the
+   * following open.
+   */
   async function salvaged(
     directories: readonly string[],
   ): Promise<readonly (readonly Outcome[])[]> {
@@ -67,7 +70,7 @@ describe('a storage that is opened with what can be read', () => {
     return damagedOnes.map((_, at) => outcomes.slice(2 * at, 2 * at + 2));
   }
 
-  it('has all newest values without MANIFEST or CURRENT, and is sound at the next opening', async () => {
+  it('salvages all latest values when MANIFEST or CURRENT is lost, and is intact on the next open', async () => {
     const directories: string[] = [];
     for (const pattern of [/^MANIFEST/, /^CURRENT$/]) {
       for (const damage of [rm, (path: string) => truncate(path, 0)]) {
@@ -82,17 +85,17 @@ describe('a storage that is opened with what can be read', () => {
     }
   });
 
-  /** Where the newest value is lost, an older one may be there. */
+  /** Counts stale values as lost too: losing the newest value can expose an older one. */
   const lostOf = ({ missing, wrong }: Outcome): number => missing + wrong;
 
-  it('has what comes before a long stretch of zeros in a table', () => {
+  it('salvages the entries that precede a long run of zeros in a table', () => {
     const key = Buffer.from('key\x01\x05\0\0\0\0\0\0', 'latin1');
     const entries = [{ key, value: Buffer.from('value') }];
     const table = Buffer.concat([tableOf(entries).subarray(0, -20), Buffer.alloc(2 ** 20)]);
     expect(readableEntries(table)).to.deep.equal(entries);
   });
 
-  it('misses a few records of a table with flipped bits, and says so', async () => {
+  it('loses only a few records from a table with flipped bits and reports the damage', async () => {
     const random = new SeededRandom(1);
     const flip = async (path: string): Promise<void> => {
       const bytes = await readFile(path);
@@ -110,7 +113,7 @@ describe('a storage that is opened with what can be read', () => {
     }
   });
 
-  it('has what comes before the end of a table that was cut off', async () => {
+  it('salvages the remaining records of a truncated table', async () => {
     const halve = async (path: string) => truncate(path, (await readFile(path)).length >> 1);
     const [[first = refused] = []] = await salvaged([await damaged(/\.ldb$/, halve)]);
     expect(first.sound).to.equal(false);

@@ -1,4 +1,4 @@
-/** Damage that happened behind the store's back must be found, counted, and never served. */
+/** Tests that the store detects and counts silent disk corruption and never serves corrupt data. */
 import { expect } from 'chai';
 import { nothing } from '../../../lib/base/later.ts';
 import { aloneName } from '../../../lib/storage/engine/clean-stop.ts';
@@ -19,8 +19,8 @@ async function filled(seed: number, count = 40, salvages = false): Promise<Store
   return rig;
 }
 
-describe('a store over a damaged disk', () => {
-  it('counts a lost batch in the middle, once', async () => {
+describe('Store with disk corruption', () => {
+  it('reports a batch lost from the middle of the log only on the first restart', async () => {
     const rig = await filled(1);
     rig.crash('process');
     expect(rig.disk.damageLog('middle', false)).to.equal(true);
@@ -40,7 +40,7 @@ describe('a store over a damaged disk', () => {
     expect(rig.store.state).to.equal('ok');
   });
 
-  it('counts a lost tail that looks like a clean end', async () => {
+  it('detects batches silently lost from the end of the log', async () => {
     for (let seed = 0; seed < 10; seed += 1) {
       const rig = await filled(seed);
       rig.crash('process');
@@ -51,7 +51,7 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('refuses to open alone when the tail was lost after a clean stop, unless it salvages', async () => {
+  it('refuses to start a single node that lost its log tail after a clean shutdown, unless salvage is on', async () => {
     const cut = async (salvages: boolean): Promise<StoreRig> => {
       const rig = await filled(3, 40, salvages);
       await rig.run(rig.disk.files.write(aloneName, Buffer.of(1), true));
@@ -70,21 +70,21 @@ describe('a store over a damaged disk', () => {
     expect(report.marker).to.equal(undefined);
   });
 
-  it('does not trust a marker over a lost tail', async () => {
+  it('discards the clean shutdown marker when the log tail is lost', async () => {
     const rig = await filled(3);
     await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
     rig.disk.damageLog('tail', false);
     expect((await rig.start()).marker).to.equal(undefined);
   });
 
-  it('does not trust a marker over a hole', async () => {
+  it('discards the clean shutdown marker when a batch is missing from the middle of the log', async () => {
     const rig = await filled(3);
     await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
     rig.disk.damageLog('middle', false);
     expect((await rig.start()).marker).to.equal(undefined);
   });
 
-  it('never trusts a marker twice, even if nothing was written in between', async () => {
+  it('uses a clean shutdown marker only once, even if nothing was written since', async () => {
     const rig = await filled(3);
     await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
     const first = await rig.start();
@@ -95,7 +95,7 @@ describe('a store over a damaged disk', () => {
     expect(second.marker).to.equal(undefined);
   });
 
-  it('is not sound when the engine says that it dropped something', async () => {
+  it('reports damage when the engine logs that it dropped data', async () => {
     const rig = await filled(4);
     rig.crash('process');
     rig.disk.damageLog('middle', true);
@@ -104,7 +104,7 @@ describe('a store over a damaged disk', () => {
     expect(await rig.sound()).to.equal(false);
   });
 
-  it('finds a record that is gone, older or back, although all batches are there', async () => {
+  it('detects a missing, stale or resurrected record even when no batch is missing', async () => {
     const changes: readonly ((rig: StoreRig) => void)[] = [
       (rig) => rig.disk.revert(keyOf('k7'), undefined),
       (rig) => rig.disk.revert(keyOf('k7'), rig.writer.rows.get('old k7')),
@@ -129,7 +129,7 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('finds every flipped bit by the scan, counts it once and never serves it', async () => {
+  it('detects a flipped bit during the scan, counts the row once and never serves it', async () => {
     for (let seed = 0; seed < 30; seed += 1) {
       const rig = await filled(seed);
       await rig.run(rig.store.close());
@@ -145,7 +145,7 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('is whole again once a corrupt record is overwritten unread', async () => {
+  it('passes the integrity check again after a corrupt record is overwritten', async () => {
     for (let seed = 0; seed < 10; seed += 1) {
       const rig = await filled(seed, 5);
       await rig.run(rig.store.close());
@@ -165,7 +165,7 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('keeps its sums when a scan comes upon a corrupt record that has gone meanwhile', async () => {
+  it('keeps the row totals correct when the scan finds a corrupt record that was since deleted', async () => {
     for (let seed = 0; seed < 10; seed += 1) {
       const rig = await filled(seed, 5);
       await rig.run(rig.store.close());
@@ -187,7 +187,7 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('counts anew what its rows count for when it comes upon a corrupt one', async () => {
+  it('recomputes the counters when a read finds a corrupt row', async () => {
     const rig = await filled(11);
     await rig.run(rig.store.close());
     await rig.start();
@@ -204,7 +204,7 @@ describe('a store over a damaged disk', () => {
     expect(rig.store.corruptRecords).to.equal(1);
   });
 
-  it('goes on behind a place that cannot be read, and ends', async () => {
+  it('skips an unreadable key range and completes the integrity scan', async () => {
     const rig = await filled(6);
     await rig.run(rig.store.close());
     const bad = keyOf('k3');
@@ -216,7 +216,7 @@ describe('a store over a damaged disk', () => {
     expect(await rig.read('k3')).to.equal('v3');
   });
 
-  it('reads the older row when the last batch row is damaged, and recovers', async () => {
+  it('falls back to the previous batch row when the last one is corrupt', async () => {
     const rig = await filled(7);
     await rig.run(rig.store.close());
     const last = Buffer.from([0x62, 0, 0, 0, 0, 0, rig.store.lastBatch]);
@@ -231,7 +231,7 @@ describe('a store over a damaged disk', () => {
     expect(await rig.sound()).to.equal(true);
   });
 
-  it('notices a damaged watermark and a damaged marker', async () => {
+  it('reports a corrupt watermark file or shutdown marker', async () => {
     for (const name of ['watermark', 'clean-stop']) {
       const rig = await filled(8);
       await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
@@ -243,14 +243,14 @@ describe('a store over a damaged disk', () => {
     }
   });
 
-  it('passes a read error on, and reads again', async () => {
+  it('propagates a read error and succeeds on the next read', async () => {
     const rig = await filled(9);
     rig.disk.failReads = 1;
     expect(await rig.run(codeOf(() => rig.store.get(keyOf('k1'))))).to.equal('io');
     expect(await rig.read('k1')).to.equal('v1');
   });
 
-  it('refuses a damaged fact of the node instead of taking it for absent', async () => {
+  it('reports damaged node metadata as corrupt rather than absent', async () => {
     const rig = await filled(10);
     const key = metaKey('id');
     const { row } = rig.writer.change('k1', 'under the wrong key');

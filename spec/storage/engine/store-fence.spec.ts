@@ -1,4 +1,7 @@
-/** After a failed batch nothing is acknowledged until the map has been reopened and checked (I21). */
+/**
+ * Tests that after a failed batch no write is acknowledged until storage has been reopened and
+ * checked (invariant I21).
+ */
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
 import type { Deferred } from '../../../lib/base/later.ts';
@@ -13,13 +16,13 @@ async function started(seed: number, options: Partial<StoreOptions> = {}): Promi
   await rig.start();
   await rig.run(rig.writer.write('old', 'v'));
   await rig.sound();
-  // What the scan has put right is written by then.
+  // Wait for the integrity scan's corrections to be written.
   await rig.run(rig.store.settled());
   return rig;
 }
 
-describe('the fence', () => {
-  it('takes pending changes back before any writer is told, in the same turn', async () => {
+describe('write fence after a storage failure', () => {
+  it('rolls back pending changes and then rejects their writers in the same tick', async () => {
     const order: string[] = [];
     const rig = await started(1, { onFence: () => order.push('fence') });
     rig.disk.failBatches = 1;
@@ -45,7 +48,7 @@ describe('the fence', () => {
     ]);
   });
 
-  it('refuses writes at once and serves reads until it is lifted', async () => {
+  it('rejects writes immediately after a failed batch and resumes once storage is reopened', async () => {
     let reopened = 0;
     const rig = await started(2, {
       onReopened: () => {
@@ -69,7 +72,7 @@ describe('the fence', () => {
     expect(rig.store.lostRecords).to.equal(0);
   });
 
-  it('lets a read wait some seconds for the reopening, then fails it', async () => {
+  it('makes a read wait while storage reopens, and fails it after a timeout', async () => {
     const rig = await started(3);
     rig.disk.failBatches = 1;
     rig.disk.slowness = 1000;
@@ -92,7 +95,7 @@ describe('the fence', () => {
     await rig.run(rig.store.close());
   });
 
-  it('loses nothing acknowledged when a full disk gets room again (E3)', async () => {
+  it('loses no acknowledged write when a full disk regains space', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const rig = await started(seed);
       rig.disk.setRoom(2000);
@@ -104,7 +107,7 @@ describe('the fence', () => {
       expect(await codeOf(() => rig.writer.write('b', '1'))).to.equal('full');
       rig.disk.setRoom(0);
       await rig.time.advance(20_000);
-      expect(rig.store.state, 'no room beyond the ballast').to.equal('fenced');
+      expect(rig.store.state, 'no free space besides the ballast').to.equal('fenced');
       expect(await rig.read('old')).to.equal('v');
       expect(await codeOf(() => rig.writer.write('b', '1'))).to.equal('full');
 
@@ -122,7 +125,7 @@ describe('the fence', () => {
     }
   });
 
-  it('counts acknowledged batches that are gone after reopening', async () => {
+  it('counts acknowledged batches that are missing after storage reopens', async () => {
     const rig = await started(5);
     rig.disk.loseBatches = 1;
     await rig.run(rig.writer.write('lost', 'v'));
@@ -137,7 +140,7 @@ describe('the fence', () => {
     expect(await rig.read('lost')).to.equal(undefined);
   });
 
-  it('leaves no marker, and can be closed while it recovers', async () => {
+  it('closes during recovery without writing a clean shutdown marker', async () => {
     const rig = await started(6);
     rig.disk.failBatches = 1;
     rig.disk.failOpens = 5;
@@ -148,7 +151,7 @@ describe('the fence', () => {
     expect(await rig.sound()).to.equal(true);
   });
 
-  it('settles the verdict of the first check as unsound when it strikes before', async () => {
+  it('fails the startup integrity check when a batch fails before it completes', async () => {
     const rig = new StoreRig(7);
     rig.disk.failBatches = 1;
     await rig.start();
@@ -157,7 +160,7 @@ describe('the fence', () => {
     expect(rig.store.state).to.equal('ok');
   });
 
-  it('serves reads after a start on a full disk, and takes writes once there is room', async () => {
+  it('serves reads after starting on a full disk, and accepts writes once space is freed', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const buffered = seed % 2 === 0 ? { bufferBytes: 2 ** 12 } : undefined;
       const rig = new StoreRig(seed, { appendfsync: 'always', ballastBytes: 20_000, buffered });
@@ -191,7 +194,7 @@ describe('the fence', () => {
     }
   });
 
-  it('goes on without a ballast on a disk too full for one', async () => {
+  it('runs without a ballast file when the disk is too full to create one', async () => {
     const rig = new StoreRig(8);
     rig.disk.setRoom(10_000);
     await rig.start();

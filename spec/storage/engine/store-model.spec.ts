@@ -1,8 +1,8 @@
 /**
- * Random schedules of writes, syncs, failing batches, full disks, crashes and power cuts, against a
- * model that knows of each key every value ever written, in order. After each start a key must hold
- * the newest value that was promised to last, or a later one that was not refused; a disk that was
- * not damaged is never called unsound.
+ * Model-based test with random writes, syncs, failed batches, full disks, crashes and power
+ * failures. The model records each key's full write history. After every restart, a key must hold
+ * its last durable value or a later one that was not rejected, and an undamaged disk must pass the
+ * integrity check.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ import { StoreRig } from './store-rig.ts';
 
 interface Written {
   readonly value: string | undefined;
-  /** 'sent' until the store says; 'refused' certainly never happened. */
+  /** A write is 'sent' until the store replies. A 'refused' write was definitely not applied. */
   state: 'sent' | 'acknowledged' | 'durable' | 'unknown' | 'refused';
 }
 
@@ -27,7 +27,7 @@ class Model {
   ]);
   #count = 0;
   #stale = true;
-  /** After a power cut: acknowledged is not yet durable. */
+  /** True after a power failure, which may lose writes that were acknowledged but not synced. */
   #forgiven = false;
   powerCut = false;
 
@@ -36,7 +36,7 @@ class Model {
     this.rig = new StoreRig(seed, {
       appendfsync: mode,
       ballastBytes: 1000,
-      // The engine is opened again every now and then.
+      // These small limits make the engine reopen frequently.
       buffered:
         bufferBytes === undefined
           ? undefined
@@ -44,7 +44,8 @@ class Model {
       onFence: () => {
         this.#stale = true;
       },
-      // What was read between the two may be from before: the failed batch can be there after all.
+      // Rows read while fenced may be stale, because the failed batch may turn out to have been
+      // applied.
       onReopened: () => {
         this.#stale = true;
       },
@@ -68,7 +69,9 @@ class Model {
     if (this.below(2) === 0 && !mayLose) expect(await this.rig.sound()).to.equal(true);
   }
 
-  /** What is found is what there was: everything before it is history. */
+  /**
+   * Checks that the recovered value is allowed by the key's history, and makes it the latest entry.
+   */
   #settle(key: number, found: string | undefined): void {
     const history = this.#written[key] ?? [];
     const from = history.findLastIndex(
@@ -78,14 +81,15 @@ class Model {
       ({ value, state }, index) => index >= from && value === found && state !== 'refused',
     );
     expect(at, `k${key} holds ${found} after ${JSON.stringify(history)}`).to.be.at.least(0);
-    // What a power cut has left is on the disk; what a process left may not be there yet.
+    // A value that survived a power failure is durable. After a process crash it may still be
+    // unsynced.
     const durable = this.#mode === 'always' || this.#forgiven || history[at]?.state === 'durable';
     this.#written[key] = durable
       ? [{ value: found, state: 'durable' }]
       : [...history.slice(0, at), { value: found, state: 'acknowledged' }];
   }
 
-  /** As a replica does after a fence: what was pending is gone, what is stored is read again. */
+  /** Discards pending rows and rereads the stored ones, as a replica does after a write failure. */
   async #load(): Promise<void> {
     while (this.#stale) {
       this.#stale = false;
@@ -96,7 +100,7 @@ class Model {
           if (row !== undefined) this.rig.writer.rows.set(`k${key}`, row);
         }
       } catch (error) {
-        // Fenced in the middle, and the reopening takes longer than a read waits.
+        // The store was fenced during the reload, and the read timed out waiting for the reopen.
         if (!(error instanceof StoreError && error.code === 'io')) throw error;
         this.rig.disk.setRoom(Number.POSITIVE_INFINITY);
         await this.awaitFenceLifted();
@@ -181,15 +185,15 @@ async function live(model: Model): Promise<void> {
   else model.crash(end === 1 ? 'process' : 'power');
 }
 
-describe('a store under random schedules', () => {
+describe('Store under random operations and faults', () => {
   const modes = ['always', 'everysec', 'no'] as const;
-  // The smallest is always full.
+  // The smallest buffer is small enough to be constantly full.
   const buffers = [undefined, 2 ** 11, 2 ** 13];
   for (const [mode, bufferBytes] of modes.flatMap((mode) =>
     buffers.map((bytes) => [mode, bytes] as const),
   )) {
     const name = bufferBytes === undefined ? '' : `, with ${bufferBytes} bytes of object buffer`;
-    it(`keeps what appendfsync ${mode} promises, and calls no good disk bad${name}`, async () => {
+    it(`meets the durability of appendfsync ${mode} without false corruption reports${name}`, async () => {
       await fc.assert(
         fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
           const model = new Model(seed, mode, bufferBytes);

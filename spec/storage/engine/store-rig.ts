@@ -1,4 +1,4 @@
-/** A simulated disk and the processes that use it one after the other. */
+/** Test harness that runs successive store processes on one simulated disk. */
 
 import type { OpenReport } from '../../../lib/storage/engine/first-open.ts';
 import {
@@ -11,7 +11,10 @@ import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 export interface StoreRigOptions extends Partial<StoreOptions> {
-  /** For a commit log before the disk; without them the store writes to that itself. */
+  /**
+   * If set, puts a commit log in front of the disk. Otherwise the store writes to the disk
+   * directly.
+   */
   readonly buffered?: BufferedStorageOptions | undefined;
 }
 
@@ -34,7 +37,7 @@ export class StoreRig {
     return this.time.run(work);
   }
 
-  /** A new process, and what it finds. */
+  /** Simulates a process start and returns the recovery report. */
   async start(): Promise<OpenReport> {
     const rows = this.writer.rows;
     [this.store, this.writer] = this.#process(rows);

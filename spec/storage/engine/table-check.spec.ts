@@ -1,6 +1,6 @@
 /**
- * One byte of a table is flipped, anywhere. Nothing of it may abort the process, give a wrong value
- * or, in a store that calls itself sound, hide a record: the children that look must all end well.
+ * Flips single bytes in a LevelDB table. No flip may abort the process, produce a wrong value, or
+ * hide a record while the store claims to be intact.
  */
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -27,7 +27,7 @@ function liveTables(bytes: Buffer): readonly LiveTable[] {
   return manifest.tables;
 }
 
-describe('a damaged table', () => {
+describe('LevelDB table validation', () => {
   let home: string;
   let name: string;
   let file: Buffer;
@@ -68,26 +68,26 @@ describe('a damaged table', () => {
 
   const check = (bytes: Buffer) => () => checkTable(bytes, table);
 
-  it('passes whole, and is refused when it is cut off, at whatever place', () => {
+  it('accepts a complete table and rejects one truncated at any offset', () => {
     expect(check(file)).not.to.throw();
     for (let length = 0; length < file.length; length += 997) {
       expect(check(file.subarray(0, length))).to.throw(Damage);
     }
   });
 
-  it('passes with a flip in a value, and is refused with one in a length', () => {
+  it('accepts a table with a corrupt value but rejects one with a corrupt length', () => {
     const start = file.indexOf('value 1');
     expect(check(flipped(start, 1))).not.to.throw();
     expect(check(flipped(2, 0x7f))).to.throw(Damage);
   });
 
-  it('is refused with a key that is neither of a value nor of a deletion', () => {
+  it('rejects a table with a key whose type is neither value nor deletion', () => {
     // The first entry: three lengths of a byte each, then its key, which ends with a tag of 8 bytes.
     const kindAt = 3 + (file[1] as number) - 8;
     expect(check(flipped(kindAt, 0x54))).to.throw(Damage, 'no kind');
   });
 
-  it('is refused with a flip anywhere in the filter and the index, or in the magic number', () => {
+  it('rejects a table with a flipped bit in its filter, index or magic number', () => {
     const end = file.length - 48;
     const filter = file.indexOf('filter.leveldb');
     for (let at = filter - 1000; at < end; at += 37) {
@@ -96,7 +96,7 @@ describe('a damaged table', () => {
     expect(check(flipped(file.length - 1, 1))).to.throw(Damage);
   });
 
-  it('is refused with nothing but Damage, wherever a byte is flipped', () => {
+  it('throws only LevelCorruptionError, whichever table byte is flipped', () => {
     for (let at = 0; at < file.length; at += 61) {
       try {
         checkTable(flipped(at, 255), table);
@@ -106,13 +106,13 @@ describe('a damaged table', () => {
     }
   });
 
-  it('is not looked at when no edit of the manifest names it, for it was never finished', async () => {
+  it('ignores an unfinished table that is not listed in the manifest', async () => {
     const directory = await damaged('unfinished', file);
     await writeFile(join(directory, 'level', '000900.ldb'), file.subarray(0, 1000));
     expect(await inspectInChild([directory])).to.deep.equal({ signal: null, outcomes: [sound] });
   });
 
-  it('has a manifest that may end in a part of a record or in zeros, but not be damaged', () => {
+  it('accepts a manifest with a torn or zero-filled tail but rejects a corrupt one', () => {
     expect(liveTables(manifest)).to.deep.equal([table]);
     expect(liveTables(Buffer.concat([manifest, Buffer.alloc(100_000)]))).to.have.length(1);
     expect(liveTables(Buffer.concat([manifest, manifest.subarray(0, 9)]))).to.have.length(1);
@@ -123,7 +123,7 @@ describe('a damaged table', () => {
     }
   });
 
-  it('is refused with a line that names the file and the remedy', async () => {
+  it('names the corrupt table and the remedy when the store fails to open', async () => {
     const directory = await damaged('refused', flipped(file.length - 1, 1));
     const store = new Store(new LevelStorage(directory, system), system, storeOptions);
     const failure = await store.open().catch((error: unknown) => error);
@@ -131,7 +131,7 @@ describe('a damaged table', () => {
     expect(String(failure)).to.match(new RegExp(`level/${name} is damaged .*restore`));
   });
 
-  it('never aborts the process, gives a wrong value, or hides a record from a sound store', async () => {
+  it('never aborts, returns a wrong value or silently loses a record after a random byte flip', async () => {
     const seed = system.random.u48() % 2 ** 31;
     const random = new SeededRandom(seed);
     const directories: string[] = [];

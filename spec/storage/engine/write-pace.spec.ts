@@ -13,19 +13,19 @@ function pauseAfter(tables: number, megabytes = 1): number {
   return pauseMs;
 }
 
-describe('the pace of writes', () => {
-  it('is free while the engine has little to merge', () => {
+describe('CompactionThrottle', () => {
+  it('does not delay writes while level 0 has at most three tables', () => {
     for (const tables of [0, 1, 2, 3]) expect(pauseAfter(tables, 100)).to.equal(0);
   });
 
-  it('falls with every table more, long before the engine stops all writers at twelve', () => {
+  it('increases the write delay with each level-0 table from four to eleven', () => {
     const pauses = [4, 5, 6, 7, 8, 9, 10, 11].map((tables) => pauseAfter(tables, 30));
     expect(pauses).to.deep.equal([...pauses].sort((a, b) => a - b));
     expect(new Set(pauses).size).to.equal(pauses.length);
     expect(pauses[0]).to.be.greaterThan(0);
   });
 
-  it('asks for each pause once, and counts tables once in a while', () => {
+  it('returns each delay once and counts tables only after enough bytes are written', () => {
     let counted = 0;
     const pace = new WritePace(() => {
       counted += 1;

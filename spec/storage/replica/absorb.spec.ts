@@ -13,7 +13,9 @@ import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
 const place = placeOf('k');
 
-/** The same bytes elsewhere, gone a turn later as a frame of a peer is. */
+/**
+ * Copies a record into buffers that are overwritten on the next tick, like those of a peer message.
+ */
 function borrowed(record: Record): Record {
   const siblings = record.siblings.map((one) => ({ ...one, bytes: Buffer.from(one.bytes) }));
   setImmediate(() => {
@@ -28,8 +30,8 @@ function stored(record: Record): Buffer {
   return bytes;
 }
 
-describe('a record that comes from a peer', () => {
-  it('merges as the algebra says, whatever is or is not decoded', () => {
+describe('merging a record from a peer', () => {
+  it('gives the same result as a full merge when the fast path skips decoding', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (held, incoming) => {
         const merged = mergeInto({ vv: held.vv, record: held }, incoming);
@@ -39,7 +41,7 @@ describe('a record that comes from a peer', () => {
     );
   });
 
-  it('does not come back once it was deleted without a dot', () => {
+  it('does not resurrect a value that was deleted without a tombstone', () => {
     const dot = { actor: 1, stamp: 5 };
     const written = put(emptyRecord, [], siblingOf(dot));
     const deleted = remove(written, written.vv);
@@ -49,7 +51,7 @@ describe('a record that comes from a peer', () => {
     expect(merged?.siblings.map((sibling) => sibling.dot)).to.deep.equal([other]);
   });
 
-  it('leaves the same bytes behind, whether a record comes decoded or not', async () => {
+  it('stores identical bytes through the replication fast path and the general merge', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
@@ -59,7 +61,7 @@ describe('a record that comes from a peer', () => {
           const other = await ReplicaRig.started(seed);
           let expected = emptyRecord;
           for (const record of records) {
-            // Every second one is written by a node that has seen all that is held.
+            // About half of the records come from a node that has seen the local state.
             const next = record.vv.length % 2 === 0 ? record : merge(expected, record);
             expected = merge(expected, next);
             await rig.run(rig.replica.absorb(place, next));
@@ -86,7 +88,7 @@ describe('a record that comes from a peer', () => {
     );
   });
 
-  it('ends in the same record in whatever order and however often it comes', async () => {
+  it('converges to the same record regardless of delivery order and duplicates', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
@@ -124,11 +126,11 @@ describe('a record that comes from a peer', () => {
     );
   });
 
-  it('is answered with copies as soon as more is held than it brought', async () => {
+  it('returns copied values when the local record has siblings that the peer did not send', async () => {
     const rig = await ReplicaRig.started(3);
     const first = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const second = put(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
-    // The values are only passed through if the row need not be read from the disk.
+    // Incoming buffers are reused only if the local row needs no asynchronous disk read.
     rig.disk.get = () => undefined;
     const one = await rig.run(rig.replica.absorb(place, first));
     expect(one.siblings[0]?.bytes).to.equal(first.siblings[0]?.bytes);
@@ -138,7 +140,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('is copied when its row must be read first', () => {
+  it('copies a borrowed record only when it is used asynchronously', () => {
     const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let take = (): Record => emptyRecord;
     const begun = borrowing(record, (later) => {
@@ -152,7 +154,7 @@ describe('a record that comes from a peer', () => {
     expect(borrowing(record, (now) => now())).to.equal(record);
   });
 
-  it('waits for the row that holds it already', async () => {
+  it('waits for the pending commit of a duplicate record instead of writing it again', async () => {
     const rig = await ReplicaRig.started(4);
     const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let first = false;
@@ -166,7 +168,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('leaves the own actors of the key alone', async () => {
+  it('keeps the local actor of a key after merging a remote write', async () => {
     const rig = await ReplicaRig.started(5);
     const own = await rig.run(rig.replica.mutate(place, setting('1')));
     const foreign = put(own, own.vv, siblingOf({ actor: 1, stamp: stampOf(rig.time.wallMs) }));
@@ -177,7 +179,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('takes the place of a corrupt row', async () => {
+  it('replaces a corrupt local row with the record from a peer', async () => {
     const rig = await ReplicaRig.started(6);
     const own = await rig.run(rig.replica.mutate(place, setting('1')));
     await rig.crash();
@@ -192,7 +194,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('makes a corrupt row go even if it brings nothing, or nothing that a flush has left', async () => {
+  it('deletes a corrupt local row when the incoming record is empty or flushed', async () => {
     for (const flushed of [false, true]) {
       const rig = await ReplicaRig.started(10);
       const own = await rig.run(rig.replica.mutate(place, setting('1')));
@@ -216,19 +218,19 @@ describe('a record that comes from a peer', () => {
     }
   });
 
-  it('writes nothing where there is nothing, if it brings nothing', async () => {
+  it('writes nothing when an empty record is merged into an absent key', async () => {
     const rig = await ReplicaRig.started(11);
     const { batches } = rig.store;
     await rig.run(rig.replica.absorb(place, emptyRecord));
     await rig.run(rig.store.verified);
-    expect(rig.store.batches - batches, 'that of the check').to.be.at.most(1);
+    expect(rig.store.batches - batches, 'only the batch of the integrity check').to.be.at.most(1);
     expect(rig.store.records).to.equal(0);
     await rig.end();
   });
 
-  it('is counted once over a row found corrupt by a process that runs', async () => {
+  it('counts a key once when a merge finds and replaces its corrupt row', async () => {
     const rig = await ReplicaRig.started(12);
-    // Too much for the cache, so that the row is read from the disk.
+    // The value is too large to cache, so the row is read from disk.
     const own = await rig.run(rig.replica.mutate(place, setting('x'.repeat(2 ** 20))));
     await rig.run(rig.store.verified);
     rig.disk.flipBit((key) => key.equals(place.storageKey));
@@ -239,7 +241,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('has never been when its commit failed', async () => {
+  it('rolls back a merged record when its commit fails', async () => {
     const rig = await ReplicaRig.started(7);
     const held = await rig.run(rig.replica.mutate(place, setting('1')));
     await rig.run(rig.store.verified);
@@ -249,7 +251,7 @@ describe('a record that comes from a peer', () => {
     expect(await failureOf(rig.run(rig.replica.absorb(place, record)))).to.be.instanceOf(
       StoreError,
     );
-    // A key that is known to be absent, because reading one may take as long as the fence does.
+    // Use a key known to be absent, because a disk read could last until the write fence is lifted.
     const refused = rig.replica.absorb(placeOf('absent'), record);
     expect(await failureOf(rig.run(refused)), 'fenced').to.be.instanceOf(StoreError);
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
@@ -260,7 +262,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('lifts the clock by its stamps, but not by wild ones, which are counted', async () => {
+  it('advances the clock to peer timestamps, but only counts those far in the future', async () => {
     const rig = await ReplicaRig.started(8);
     const near = stampOf(rig.time.wallMs + 900);
     const wild = stampOf(rig.time.wallMs + 60_000);
@@ -276,7 +278,7 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('tells a flush of stamps that a restart explains, and not of wilder ones', async () => {
+  it('raises the flush timestamp for peer clock skew only as far as a restart can explain', async () => {
     const rig = await ReplicaRig.started(8);
     const { peerStamps } = rig.replica;
     const restarted = stampOf(rig.time.wallMs + 9_000);
@@ -290,12 +292,12 @@ describe('a record that comes from a peer', () => {
     await rig.end();
   });
 
-  it('is stored in the form of the node’s own', async () => {
+  it('stores a replicated record in the normal row format with no local actors', async () => {
     const rig = await ReplicaRig.started(9);
     const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     await rig.run(rig.replica.absorb(place, record));
     const row = await rig.run(rig.store.get(place.storageKey));
-    // live, no agenda, no epoch, no actors
+    // An all-zero header: live, with no cleanup time, epoch or actors.
     expect(row?.subarray(bodyStart, bodyStart + 14)).to.deep.equal(Buffer.alloc(14));
     await rig.end();
   });

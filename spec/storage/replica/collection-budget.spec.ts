@@ -8,11 +8,11 @@ import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts
 import { LocalBench } from '../../replication/transactions/local-bench.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
-/** Half of the rig's record cache. */
+/** Half the size of the harness's record cache. */
 const budgetBytes = 512 * 1024;
 const headsOf = (length: number): Place[] => Array.from({ length }, (_, at) => placeOf(`${at}`));
 
-describe('the memory budget of collections', () => {
+describe('collection memory budget', () => {
   const { read } = Collection.prototype;
   let rig: ReplicaRig;
   let rowsRead: number;
@@ -42,7 +42,7 @@ describe('the memory budget of collections', () => {
     await rig.run(rig.replica.drafts.absorb(fields, nothing, 'peer'));
   }
 
-  it('holds when cached collections grow by replication', async () => {
+  it('stays within the memory budget when cached collections grow through replication', async () => {
     const heads = headsOf(10);
     for (const head of heads) await rig.run(cache().load(head, undefined));
     for (const head of heads) await replicate(head, 100);
@@ -51,7 +51,7 @@ describe('the memory budget of collections', () => {
     for (const head of heads) expect(cache().findSummarized(head)?.size ?? 101).to.equal(101);
   });
 
-  it('stops read-ahead at startup, but not a load that a command needs', async () => {
+  it('abandons an oversized preload at startup but completes a load that a command needs', async () => {
     const head = placeOf('large');
     await replicate(head, largeMin);
     await rig.crash();
@@ -65,7 +65,7 @@ describe('the memory budget of collections', () => {
     expect(cache().countOf(head)).to.equal(largeMin);
   });
 
-  it('stops the background load after a lookup', async () => {
+  it('abandons an oversized background load triggered by a point lookup', async () => {
     const head = placeOf('large');
     await replicate(head, 3000);
     cache().loadBehind(head, undefined);

@@ -10,8 +10,8 @@ import { Collection } from '../../../lib/storage/replica/collections/collection.
 import { CollectionReading } from '../../../lib/storage/replica/collections/collection-reading.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
-describe('the reading of a collection', () => {
-  it('takes over many changes in steps, and those that come between them last', async () => {
+describe('CollectionLoader', () => {
+  it('applies writes made during a load incrementally and in order', async () => {
     const rig = await ReplicaRig.started(1);
     const head = placeOf('hash');
     const collection = new Collection(0);

@@ -12,7 +12,7 @@ import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 const bytesMax = 100_000;
 
-/** Nothing is stored, so a collection that was forgotten is found anew, without elements. */
+/** Creates a manager with no storage, so an evicted collection comes back as a new, empty one. */
 function emptyCollections(): Collections {
   const flushed = FlushStamps.none(1);
   const options: Partial<CollectionsOptions> = {
@@ -31,8 +31,8 @@ function use(collections: Collections, name: string, elements: number): Collecti
   return collection;
 }
 
-describe('collections in memory', () => {
-  it('one that needs more than the share of all stays while others come', () => {
+describe('collection cache', () => {
+  it('keeps an oversized collection cached while small ones are added', () => {
     const collections = emptyCollections();
     const large = use(collections, 'large', 2000);
     expect(collections.bytes).to.be.above(2 * bytesMax);
@@ -40,7 +40,7 @@ describe('collections in memory', () => {
     expect(use(collections, 'large', 0)).to.equal(large);
   });
 
-  it('it goes once others fill the share and it is not used', () => {
+  it('evicts an unused oversized collection once other collections fill the budget', () => {
     const collections = emptyCollections();
     const large = use(collections, 'large', 2000);
     for (let n = 0; n < 1000; n += 1) use(collections, `small:${n}`, 1);
@@ -48,7 +48,7 @@ describe('collections in memory', () => {
     expect(use(collections, 'large', 0)).not.to.equal(large);
   });
 
-  it('those that are used stay before others, within the share', () => {
+  it('keeps a recently used collection while evicting others to stay within budget', () => {
     const collections = emptyCollections();
     const used = use(collections, 'used', 100);
     for (let n = 0; n < 1000; n += 1) {
@@ -58,7 +58,7 @@ describe('collections in memory', () => {
     expect(collections.bytes).to.be.below(bytesMax + 2000);
   });
 
-  it('keep the place of their last element only until that is committed', async () => {
+  it('releases the key of the last written element once the write commits', async () => {
     const rig = await ReplicaRig.started(1);
     const { drafts, elements } = rig.replica;
     const head = placeOf('session');

@@ -21,7 +21,7 @@ function isHintOf(name: string): (key: Buffer) => boolean {
   return (key) => key.equals(wanted);
 }
 
-/** Hints for `a` of x, y and z, on the disk only. */
+/** Stores hints x, y and z for node `a`, then restarts so that they are not cached. */
 async function restarted(seed: number, kind: HintKind): Promise<ReplicaRig> {
   const rig = await ReplicaRig.started(seed);
   for (const name of names) await rig.run(rig.hints.keep(a, placeOf(name), record, kind));
@@ -29,7 +29,7 @@ async function restarted(seed: number, kind: HintKind): Promise<ReplicaRig> {
   return rig;
 }
 
-/** That of y was damaged while the process was down. */
+/** Like `restarted`, but also corrupts hint y on disk before a restart. */
 async function damaged(seed: number, kind: HintKind = 'load-bearing'): Promise<ReplicaRig> {
   const rig = await restarted(seed, kind);
   rig.disk.flipBit(isHintOf('y'));
@@ -49,7 +49,10 @@ async function rowsOnDisk(rig: ReplicaRig): Promise<number> {
   return rows.length;
 }
 
-/** Reported once, all counts right, and nothing is found again after a restart. */
+/**
+ * Checks that the corrupt hint was removed and logged once, the counters are correct, and a restart
+ * finds no damage.
+ */
 async function expectGone(rig: ReplicaRig, left: readonly HintKind[]): Promise<void> {
   await rig.run(rig.store.verified);
   await rig.time.advance(200);
@@ -72,8 +75,8 @@ async function expectGone(rig: ReplicaRig, left: readonly HintKind[]): Promise<v
   await rig.end();
 }
 
-describe('a corrupt hint', () => {
-  it('goes when the hints of its target are handed over', async () => {
+describe('corrupt hints', () => {
+  it('removes a corrupt hint when hints are read for handoff', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const kind = seed % 2 === 0 ? 'load-bearing' : 'courtesy';
       const rig = await damaged(seed, kind);
@@ -83,14 +86,14 @@ describe('a corrupt hint', () => {
     }
   });
 
-  it('goes for a target that never comes, too', async () => {
+  it('removes a corrupt hint even if its target never returns', async () => {
     const rig = await damaged(21);
     await expectGone(rig, ['load-bearing', 'load-bearing']);
   });
 
-  it('is pending until it has gone, so that an operator looks at it', async () => {
+  it('counts a corrupt hint as pending until its removal commits', async () => {
     const rig = await restarted(22, 'load-bearing');
-    // Behind the search at the start, which would remove it.
+    // Wait for the startup scan, which would otherwise remove the corrupt hint.
     await rig.time.advance(200);
     rig.disk.flipBit(isHintOf('y'));
     rig.disk.failBatches = 1;
@@ -105,7 +108,7 @@ describe('a corrupt hint', () => {
     await expectGone(rig, ['load-bearing', 'load-bearing']);
   });
 
-  it('is no hint to a reader', async () => {
+  it('treats a corrupt hint as absent on reads', async () => {
     const rig = await damaged(23);
     expect(await rig.run(rig.hints.read([a], placeOf('y')))).to.equal(undefined);
     expect(await rig.run(rig.hints.list(placeOf('y'), [a]))).to.deep.equal([]);
@@ -113,7 +116,7 @@ describe('a corrupt hint', () => {
     await rig.end();
   });
 
-  it('makes way for the next one, which stays', async () => {
+  it('keeps a new hint that overwrites a corrupt one', async () => {
     const changes: readonly ((rig: ReplicaRig) => PromiseLike<Record> | Record)[] = [
       (rig) => rig.hints.keep(a, placeOf('y'), other, 'courtesy'),
       (rig) => rig.hints.coordinate(a, placeOf('y'), setting('1')),
@@ -132,7 +135,7 @@ describe('a corrupt hint', () => {
     }
   });
 
-  it('that memory still holds is handed over, and none is lost', async () => {
+  it('hands off the cached copy of a hint that is corrupt on disk', async () => {
     const rig = await ReplicaRig.started(24);
     const head = placeOf('y');
     const places = [head, placeOfElement(head, 'hash', Buffer.from('field')), placeOf('z')];
@@ -156,12 +159,12 @@ describe('a corrupt hint', () => {
     await rig.end();
   });
 
-  it('under a damaged key goes as well', async () => {
+  it('removes a hint whose storage key is corrupt', async () => {
     const rig = await damaged(25);
     const key = hintKey(a, placeOf('y').storageKey);
     const row = rig.disk.rows.get(key.toString('latin1')) ?? Buffer.alloc(0);
     rig.disk.revert(key, undefined);
-    // The length of the key is wrong, the target nobody's.
+    // One key has a wrong length field, and the other an unknown target node.
     const keys = [key.with(28, 100), key.with(3, 9)].map((bytes) => Buffer.from(bytes));
     for (const one of keys) rig.disk.revert(one, row);
     await rig.crash();

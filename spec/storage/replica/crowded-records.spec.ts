@@ -8,8 +8,8 @@ const long = Array.from({ length: 11 }, (_, at) => ({ actor: at + 1, stamp: 1 })
 const ageMs = 100;
 const lapMs = 1000;
 
-describe('records with long version vectors', () => {
-  it('are looked at again after a change of the ring, though they are written no more', async () => {
+describe('VectorPruneCandidates', () => {
+  it('requeues a record after its version vector pruning is cancelled, without a new write', async () => {
     const time = new ManualTime();
     const crowded = new CrowdedRecords(time);
     const take = () => crowded.take(10, ageMs, lapMs).map(({ place: { id } }) => id);
@@ -17,7 +17,7 @@ describe('records with long version vectors', () => {
     expect(take(), 'too early').to.deep.equal([]);
     await time.advance(ageMs);
     expect(take()).to.deep.equal([place.id]);
-    expect(take(), 'they are being looked at').to.deep.equal([]);
+    expect(take(), 'already taken').to.deep.equal([]);
     crowded.putBack();
     expect(take()).to.deep.equal([place.id]);
   });

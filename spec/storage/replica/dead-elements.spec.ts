@@ -5,8 +5,8 @@ import { placeOfCrate, placeOfElement } from '../../../lib/storage/records/place
 import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
-describe('what the elements of an expired key have seen', () => {
-  it('leaves out the crates that are written ahead for its next life', async () => {
+describe('DeadElementCleaner', () => {
+  it('excludes unreferenced snapshot chunks from the version vector of the elements', async () => {
     const rig = await ReplicaRig.started(1);
     const { replica, store, time } = rig;
     const head = placeOf('scores');

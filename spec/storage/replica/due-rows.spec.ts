@@ -8,8 +8,8 @@ import { placeOf } from './replica-rig.ts';
 
 const rowsCount = 2500;
 
-describe('the rows of an agenda', () => {
-  it('are shown in their order, and no cursor is open meanwhile', async () => {
+describe('CleanupIndexReader', () => {
+  it('visits due entries in time order without holding a cursor open', async () => {
     const keys = Array.from({ length: rowsCount }, (_, index) =>
       agendaKey('expired', 1000 + index, placeOf(`key:${index}`).storageKey),
     );

@@ -26,8 +26,8 @@ const deleteUpTo = ({ replica }: ReplicaRig, key: string, stamp: number) =>
 const deadOf = ({ replica, store, time }: ReplicaRig): DeadElements =>
   new DeadElements(replica, store, time.system(), () => false);
 
-describe('the lists of elements', () => {
-  it('end where a key has too many, and take no more than their memory', () => {
+describe('ElementNameCache', () => {
+  it('stays within its memory budget and drops the names of a collection that grows too large', () => {
     const lists = new ElementLists(100_000);
     const keys = Array.from({ length: 2000 }, (_, at) => `key ${at}`);
     lists.begin(placeOf('in use'));
@@ -42,7 +42,7 @@ describe('the lists of elements', () => {
     expect(lists.countOf(placeOf('in use'))).to.equal(undefined);
   });
 
-  it('are long only with small rows', () => {
+  it('drops a long list of element names when a large row is added', () => {
     const lists = new ElementLists(1e6);
     lists.learn(placeOf('queue'))([], true);
     for (let name = 0; name < 2 * listedMax; name += 1) lists.add(elementOf('queue', name), 50);
@@ -51,7 +51,7 @@ describe('the lists of elements', () => {
     expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
   });
 
-  it('are not learnt of a large key, also if its rows go meanwhile', () => {
+  it('does not cache names from a scan of over 20,000 rows, even if they are deleted meanwhile', () => {
     const lists = new ElementLists(1e6);
     const learnt = lists.learn(placeOf('large'));
     for (let name = 0; name <= 20_000; name += 1) {
@@ -62,7 +62,7 @@ describe('the lists of elements', () => {
     expect(lists.countOf(placeOf('large'))).to.equal(undefined);
   });
 
-  it('name every stored element, whatever comes while they are read and commits fail', async () => {
+  it('never omits a stored element despite concurrent writes, scans and failed commits', async () => {
     const does = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
     const step = fc.record({ does, name: fc.nat(4), ms: fc.nat(2) });
     const head = placeOf('cart');
@@ -98,8 +98,8 @@ describe('the lists of elements', () => {
   });
 });
 
-describe('a queue whose rows were searched once', () => {
-  it('needs no cursor any more, however many come and go', async () => {
+describe('cleanup of a long-lived queue', () => {
+  it('opens no more cursors to clean up a queue after its first scan', async () => {
     const rig = await ReplicaRig.started(1);
     const { replica, store } = rig;
     const dead = deadOf(rig);
@@ -127,10 +127,13 @@ describe('a queue whose rows were searched once', () => {
   });
 });
 
-describe('small keys that end', () => {
+describe('cleanup of small deleted collections', () => {
   const keys = Array.from({ length: 100 }, (_, at) => `job ${at}`);
 
-  /** The cost of reading their elements, removing them, and making sure that none is left. */
+  /**
+   * Counts the cursors and commits needed to read the keys' elements, remove them and verify that
+   * none remain.
+   */
   async function costOfEnding(before: (rig: ReplicaRig) => Promise<void>) {
     const rig = await ReplicaRig.started(1);
     await rig.time.advance(1000);
@@ -159,13 +162,13 @@ describe('small keys that end', () => {
     return cost;
   }
 
-  it('need no cursor while they are young, and share their commits', async () => {
+  it('cleans up recently created collections without cursors and in shared commits', async () => {
     const { cursors, commits } = await costOfEnding(async () => undefined);
     expect(cursors).to.equal(0);
     expect(commits).to.be.below(5);
   });
 
-  it('need one each if they are older than the process', async () => {
+  it('uses one cursor to clean up each collection created before the last restart', async () => {
     const { cursors } = await costOfEnding((rig) => rig.crash());
     expect(cursors).to.equal(keys.length);
   });

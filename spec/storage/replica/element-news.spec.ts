@@ -4,8 +4,8 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const fresh = (): ElementNews => new ElementNews(new VirtualTime(1).random);
 
-describe('the news of a key and its elements', () => {
-  it('are what has changed since a member was told, but by that member', () => {
+describe('ElementChangeLog', () => {
+  it('returns the elements changed since a cursor, except those changed by the requester', () => {
     const news = fresh();
     const told = { a: news.begin('key', 'a'), b: news.begin('key', 'b') };
     news.changed('key', 'a', 'one');
@@ -18,14 +18,14 @@ describe('the news of a key and its elements', () => {
     expect(news.since('key', 'a', told.a)?.elements, 'asked twice').to.deep.equal(['two']);
   });
 
-  it('tell of a change of the key itself, which is no element', () => {
+  it('reports a change to the key itself without listing any elements', () => {
     const news = fresh();
     const told = news.begin('key', 'a');
     news.changed('key', undefined);
     expect(news.since('key', 'a', told)).to.deep.equal({ isSame: false, elements: [] });
   });
 
-  it('are not known to one that was never told, nor after very many changes', () => {
+  it('returns undefined for an unknown cursor or after the change log overflows', () => {
     const news = fresh();
     expect(news.since('key', 'a', 5)).to.equal(undefined);
     const told = news.begin('key', 'a');
@@ -34,7 +34,7 @@ describe('the news of a key and its elements', () => {
     expect(news.isIdle).to.equal(true);
   });
 
-  it('never run out for one that asks now and then', () => {
+  it('never overflows the change log of a node that polls regularly', () => {
     const news = fresh();
     let told = news.begin('key', 'a');
     for (let count = 0; count < 10_000; count += 1) {

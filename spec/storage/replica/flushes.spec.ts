@@ -20,9 +20,9 @@ function valueAt(actor: number, stamp: Stamp) {
   return { ...siblingOf({ actor, stamp }), order: stamp, kind: 1 as const, expireAtMs: 0 };
 }
 
-describe('flushes', () => {
-  for (const sender of ['a coordinator', 'a unit of work']) {
-    it(`outlast a crash once a write of ${sender} is acknowledged that they hide`, async () => {
+describe('FLUSHDB on a replica', () => {
+  for (const sender of ['a coordinator', 'a transaction']) {
+    it(`persists a flush before acknowledging a write from ${sender} that the flush hides`, async () => {
       const rig = await ReplicaRig.started(1);
       const { replica } = rig;
       const stamp = stampOf(rig.time.wallMs);
@@ -39,7 +39,7 @@ describe('flushes', () => {
     });
   }
 
-  it('only rise, whatever the order in which a node hears of them', async () => {
+  it('keeps the highest flush timestamp regardless of the order in which flushes arrive', async () => {
     const heard = fc.array(fc.record({ db: fc.nat(2), ahead: fc.nat(2000) }), { maxLength: 12 });
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), heard, async (seed, flushes) => {
@@ -67,7 +67,7 @@ describe('flushes', () => {
     );
   });
 
-  it('are known of at once and promised when they are on the disk', async () => {
+  it('applies a flush immediately and acknowledges it only once it is durable', async () => {
     const rig = await ReplicaRig.started(1);
     await rig.run(rig.replica.mutate(placeOf('k'), setting('1')));
     const stamp = rig.clock.last + 5;
@@ -80,7 +80,7 @@ describe('flushes', () => {
     await rig.end();
   });
 
-  it('have never been when their commit failed or was refused', async () => {
+  it('rolls back a flush whose commit fails or is rejected', async () => {
     const rig = await ReplicaRig.started(2);
     await rig.run(rig.replica.mutate(placeOf('k'), setting('1')));
     rig.disk.failBatches = 1;
@@ -97,7 +97,7 @@ describe('flushes', () => {
     await rig.end();
   });
 
-  it('that come late spare what was written since, and the counts too', async () => {
+  it('preserves newer writes and correct key counts when a flush arrives late', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), async (seed) => {
         const rig = await ReplicaRig.started(seed);
@@ -128,11 +128,11 @@ describe('flushes', () => {
     );
   });
 
-  it('let a record be forgotten only if they say all that it knows', async () => {
+  it('purges a flushed record only if its whole version vector predates the flush', async () => {
     const rig = await ReplicaRig.started(4);
     const old = put(emptyRecord, [], valueAt(1, 40));
     const newer = put(old, [], valueAt(2, 60));
-    // Deleted by its context after the flush: only the vector remembers it.
+    // A post-flush write that was deleted by context, so only the version vector records it.
     const deleted = remove(newer, [{ actor: 2, stamp: 60 }]);
     const tombstone = put(old, old.vv, { ...valueAt(3, 45), kind: 2 });
     const records = { old, newer, deleted, tombstone };
@@ -146,7 +146,7 @@ describe('flushes', () => {
     expect(await keysOf(rig)).to.deep.equal(['newer']);
     const kept = await rig.run(rig.replica.readRecord(placeOf('deleted')));
     expect(kept).to.deep.equal({ vv: deleted.vv, siblings: [] });
-    // What another replica still holds of it does not come back.
+    // Stale copies from another replica must not resurrect the values.
     await rig.run(rig.replica.absorb(placeOf('deleted'), newer));
     await rig.run(rig.replica.absorb(placeOf('old'), old));
     await rig.run(rig.replica.absorb(placeOf('tombstone'), tombstone));
@@ -155,7 +155,7 @@ describe('flushes', () => {
     await rig.end();
   });
 
-  it('pass over a corrupt record when they reclaim space', async () => {
+  it('skips a corrupt record when deleting flushed records', async () => {
     const rig = await ReplicaRig.started(5);
     for (const name of ['a', 'b', 'c']) {
       await rig.run(rig.replica.mutate(placeOf(name), setting('1')));
@@ -170,8 +170,8 @@ describe('flushes', () => {
   });
 });
 
-describe('a sweeper', () => {
-  it('counts what expires, keeps it and what is deleted, and leaves their agenda alone', async () => {
+describe('Sweeper in a multi-node ring', () => {
+  it('counts expired keys but neither purges nor rewrites dead records that have other owners', async () => {
     const rig = await ReplicaRig.started(6);
     const system = rig.time.system();
     const sweeper = new Sweeper(rig.replica, rig.store, system, {

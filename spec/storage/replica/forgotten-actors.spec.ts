@@ -6,7 +6,7 @@ import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 const place = placeOf('busy');
 const forMs = 1000;
 
-/** A record that several runs have written, and what of it may go. */
+/** Writes the key across five restarts, so that its version vector has five actors. */
 async function crowded(rig: ReplicaRig): Promise<Record> {
   for (let run = 0; run < 5; run += 1) {
     await rig.run(rig.replica.mutate(place, setting(`${run}`)));
@@ -18,8 +18,8 @@ async function crowded(rig: ReplicaRig): Promise<Record> {
 const actorsOf = async (rig: ReplicaRig): Promise<number> =>
   (await rig.run(rig.replica.readRecord(place))).vv.length;
 
-describe('actors that are forgotten', () => {
-  it('go whatever has been written meanwhile, and the values stay', async () => {
+describe('version vector pruning', () => {
+  it('prunes retired actors despite an intervening write and keeps the value', async () => {
     const rig = await ReplicaRig.started(1);
     const past = pastOf(await crowded(rig));
     expect(past).to.have.length(4);
@@ -30,7 +30,7 @@ describe('actors that are forgotten', () => {
     await rig.end();
   });
 
-  it('do not come back with what was on its way from another owner', async () => {
+  it('strips pruned actors from incoming records until the grace period ends', async () => {
     const rig = await ReplicaRig.started(2);
     const before = await crowded(rig);
     const past = pastOf(before);
@@ -47,7 +47,7 @@ describe('actors that are forgotten', () => {
     await rig.end();
   });
 
-  it('do not come back with a unit of work either', async () => {
+  it('strips pruned actors from the records of a replicated transaction', async () => {
     const rig = await ReplicaRig.started(4);
     const record = await crowded(rig);
     await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(record), forMs));
@@ -56,7 +56,7 @@ describe('actors that are forgotten', () => {
     await rig.end();
   });
 
-  it('are only those of the one key', async () => {
+  it('does not strip actors pruned for one key from other keys', async () => {
     const rig = await ReplicaRig.started(3);
     const before = await crowded(rig);
     await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(before), forMs));

@@ -14,7 +14,10 @@ const place = placeOf('k');
 const kinds: readonly HintKind[] = ['courtesy', 'load-bearing'];
 const full = closeRecord().filter(({ vv }) => vv.length > 0);
 
-/** What is on the disk, told from the rows. */
+/**
+ * Scans the hint rows and returns their count, the number that counted toward W, and their total
+ * size.
+ */
 async function counted(rig: ReplicaRig): Promise<readonly number[]> {
   const cursor = rig.store.cursor(familyRange('hint'));
   const rows = await rig.run(cursor.next(10_000));
@@ -23,8 +26,8 @@ async function counted(rig: ReplicaRig): Promise<readonly number[]> {
   return [rows.length, rows.filter(({ value }) => value[1] === 5).length, bytes];
 }
 
-describe('the hints of a node', () => {
-  it('are merged as records are, for each target and key by itself', async () => {
+describe('HintStore', () => {
+  it('merges writes into a single hint per target and key', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.array(full, { minLength: 1 }), async (seed, records) => {
         const rig = await ReplicaRig.started(seed);
@@ -44,7 +47,7 @@ describe('the hints of a node', () => {
     );
   });
 
-  it('are read as one over several targets', async () => {
+  it('merges the hints of several targets when reading a key', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), full, full, async (seed, first, second) => {
         const rig = await ReplicaRig.started(seed);
@@ -62,7 +65,7 @@ describe('the hints of a node', () => {
     );
   });
 
-  it('stay load-bearing once they are', async () => {
+  it('never downgrades a hint that counted toward W to best effort', async () => {
     const rig = await ReplicaRig.started(1);
     const [first, second] = fc.sample(full, { numRuns: 2, seed: 3 });
     for (const kind of ['courtesy', 'load-bearing', 'courtesy'] as const) {
@@ -73,7 +76,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('survive crashes with what is counted of them, and the check of the disk agrees', async () => {
+  it('preserves hints and their counters across crashes and power failures', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.array(full, { minLength: 6 }), async (seed, records) => {
         const rig = await ReplicaRig.started(seed);
@@ -105,7 +108,7 @@ describe('the hints of a node', () => {
     );
   });
 
-  it('are counted anew by the check when rows are gone', async () => {
+  it('corrects the hint counters when the integrity scan finds a missing row', async () => {
     const rig = await ReplicaRig.started(5);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     for (const name of ['x', 'y', 'z']) {
@@ -125,7 +128,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('are refused at the quota with nothing changed, unless they get no bigger', async () => {
+  it('rejects new hints at the quota but accepts an update that shrinks a hint', async () => {
     const rig = await ReplicaRig.started(7);
     const value = setting('x'.repeat(100));
     const held = await rig.run(rig.hints.coordinate(a, place, value));
@@ -149,7 +152,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('keep within the quota what is on its way to the disk too', async () => {
+  it('counts uncommitted hints toward the quota', async () => {
     const rig = await ReplicaRig.started(8);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     await rig.run(rig.hints.keep(a, place, record, 'courtesy'));
@@ -164,7 +167,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('are removed only as they were delivered', async () => {
+  it('removes a delivered hint only if it has not changed since it was read', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), full, full, async (seed, first, second) => {
         const rig = await ReplicaRig.started(seed);
@@ -186,7 +189,7 @@ describe('the hints of a node', () => {
     );
   });
 
-  it('lose to a merge that comes behind their removal nothing of it', async () => {
+  it('keeps a new hint written while the delivered one is being removed', async () => {
     const rig = await ReplicaRig.started(9);
     const [first = emptyRecord, second = emptyRecord] = fc.sample(full, { numRuns: 2, seed: 3 });
     await rig.run(rig.hints.keep(a, place, first, 'load-bearing'));
@@ -199,7 +202,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('give a fallback a new actor once they have been handed back', async () => {
+  it('uses a new actor for fallback writes after the hint has been handed off', async () => {
     const rig = await ReplicaRig.started(10);
     const first = await rig.run(rig.hints.coordinate(a, place, setting('1')));
     const second = await rig.run(rig.hints.coordinate(a, place, setting('2')));
@@ -215,7 +218,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('keep their actors when a record is merged into them, but not over a crash', async () => {
+  it('reuses the actor of a hint after a merge but not after a crash', async () => {
     const rig = await ReplicaRig.started(11);
     const own = await rig.run(rig.hints.coordinate(a, place, setting('1')));
     const peers = await rig.run(rig.replica.mutate(place, setting('2')));
@@ -229,7 +232,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('have never been when their commit failed', async () => {
+  it('rolls back hints and their counters when the commit fails', async () => {
     const rig = await ReplicaRig.started(12);
     const first = await rig.run(rig.hints.coordinate(a, place, setting('1')));
     const { tallies } = rig;
@@ -250,7 +253,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('come page by page in the order of the keys, each target by itself', async () => {
+  it('pages through the hints of each target in key order', async () => {
     const rig = await ReplicaRig.started(13);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     expect(await rig.run(rig.hints.targets())).to.deep.equal([]);
@@ -280,7 +283,7 @@ describe('the hints of a node', () => {
     await rig.end();
   });
 
-  it('say since when the oldest waits, after restarts too', async () => {
+  it('reports the creation time of the oldest hint, including after a restart', async () => {
     const rig = await ReplicaRig.started(15);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     expect(rig.hints.oldestAtMs).to.equal(0);
@@ -290,7 +293,7 @@ describe('the hints of a node', () => {
     await rig.time.advance(5000);
     await rig.run(rig.hints.keep(a, placeOf('y'), record, 'courtesy'));
     await rig.run(rig.hints.keep(a, placeOf('x'), record, 'load-bearing'));
-    expect(rig.hints.oldestAtMs, 'merging keeps the older').to.equal(firstAtMs);
+    expect(rig.hints.oldestAtMs, 'a merge keeps the original creation time').to.equal(firstAtMs);
     await rig.crash();
     await rig.time.advance(100);
     expect(rig.hints.oldestAtMs).to.equal(firstAtMs);

@@ -4,8 +4,8 @@ import { merge } from '../../../lib/model/causal/record.ts';
 import { supersedes } from '../../../lib/storage/records/incoming.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 
-describe('a record that has written over a copy', () => {
-  it('gets nothing from it, so that the copy may go', () => {
+describe('supersedes', () => {
+  it('leaves a record unchanged when merging a copy that it supersedes', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (held, copy) => {
         fc.pre(supersedes(held, copy.vv));

@@ -14,7 +14,7 @@ function places(count: number, random: SeededRandom) {
   }));
 }
 
-/** After a census that has found these. */
+/** Returns a filter built by a completed recount scan over these keys. */
 function filterOf(found: readonly Remembered[]): KeyFilter {
   const filter = new KeyFilter();
   filter.beginCensus();
@@ -23,8 +23,8 @@ function filterOf(found: readonly Remembered[]): KeyFilter {
   return filter;
 }
 
-describe('key filter', () => {
-  it('never says no before a census has read everything', () => {
+describe('KeyBloomFilter', () => {
+  it('reports every key as possibly present until a full scan completes', () => {
     const filter = new KeyFilter();
     const key = { memoryHash: 1, slot: 1, db: 0 };
     expect(filter.mayHold(key)).to.equal(true);
@@ -37,21 +37,21 @@ describe('key filter', () => {
     expect(filter.mayHold(key)).to.equal(false);
   });
 
-  it('never says no to a key that was added, through all its layers', () => {
+  it('has no false negatives after the Bloom filter grows to several layers', () => {
     const added = places(300_000, new SeededRandom(seed));
     const filter = filterOf(added.slice(0, 150_000));
     for (const place of added.slice(150_000)) filter.add(place);
     expect(added.every((place) => filter.mayHold(place))).to.equal(true);
   });
 
-  it('says no to nearly all keys that were not', () => {
+  it('keeps the Bloom filter false positive rate below 3%', () => {
     const random = new SeededRandom(seed);
     const filter = filterOf(places(300_000, random));
     const wrong = places(50_000, random).filter((place) => filter.mayHold(place)).length;
     expect(wrong).to.be.below(1500);
   });
 
-  it('takes no key for one with elements because there are many others', () => {
+  it('does not mistake plain keys for collections, even with 300,000 keys', () => {
     const random = new SeededRandom(seed);
     const keys = places(300_000, random).map((place) => ({ ...place, hash32: place.memoryHash }));
     const filter = filterOf(keys);
@@ -61,7 +61,7 @@ describe('key filter', () => {
     expect(filter.mayHoldElements({ slot, db, hash32 })).to.equal(true);
   });
 
-  it('is worn when most keys are gone, and a census makes it anew beside the one in use', () => {
+  it('requests a rebuild when most keys are deleted and keeps keys added during the rebuild', () => {
     const random = new SeededRandom(seed);
     const [gone, kept, late] = [
       places(1_300_000, random),
@@ -80,11 +80,11 @@ describe('key filter', () => {
     expect(filter.isWorn(0)).to.equal(false);
   });
 
-  it('knows what was written while a census began', async () => {
+  it('includes keys whose writes were in flight when the filter rebuild started', async () => {
     const rig = await ReplicaRig.started(1);
     await rig.time.advance(1000);
     for (let round = 0; round < 20; round += 1) {
-      // When the snapshot is taken, some are handed to the storage and not committed.
+      // Some of these writes are submitted but uncommitted when the snapshot is taken.
       const writes: Later<unknown>[] = [];
       for (let index = 0; index < 40; index += 1) {
         if (index === 10) rig.store.recount();

@@ -2,14 +2,14 @@ import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { KeyQueue } from '../../../lib/storage/replica/rows/key-queue.ts';
 
-describe('key queue', () => {
-  it('runs a step at once while its key is free', () => {
+describe('KeyQueue', () => {
+  it('runs an operation synchronously when its key is not locked', () => {
     const queue = new KeyQueue();
     expect(queue.run('a', () => 1)).to.equal(1);
     expect(queue.idle).to.equal(true);
   });
 
-  it('keeps the order of a key around a step that waits, and lets other keys pass', async () => {
+  it('queues operations on a locked key in order without blocking other keys', async () => {
     const queue = new KeyQueue();
     const order: string[] = [];
     const disk = new Deferred<string>();
@@ -24,7 +24,7 @@ describe('key queue', () => {
     expect(queue.idle).to.equal(true);
   });
 
-  it('lets a step go on before those that wait', async () => {
+  it('runs a continuation ahead of the operations already queued', async () => {
     const queue = new KeyQueue();
     const order: string[] = [];
     const disk = new Deferred<void>();
@@ -36,7 +36,7 @@ describe('key queue', () => {
     expect(order).to.deep.equal(['goes on', 'second']);
   });
 
-  it('loses no increment when 100 of them wait for the disk', async () => {
+  it('loses no update among 100 concurrent asynchronous increments', async () => {
     const queue = new KeyQueue();
     let stored = 0;
     const read = (): Promise<number> => Promise.resolve(stored);
@@ -48,7 +48,7 @@ describe('key queue', () => {
     expect(stored).to.equal(100);
   });
 
-  it('gives the key on when a step fails or throws', async () => {
+  it('releases the key when an operation rejects or throws', async () => {
     const queue = new KeyQueue();
     const disk = new Deferred<void>();
     const failed = queue.run('a', () => disk);
@@ -66,7 +66,7 @@ describe('key queue', () => {
     expect(queue.idle).to.equal(true);
   });
 
-  it('gets through a long line of steps without running out of stack', async () => {
+  it('drains 100,000 queued operations without overflowing the stack', async () => {
     const queue = new KeyQueue();
     const disk = new Deferred<void>();
     const steps = 100_000;
@@ -78,7 +78,7 @@ describe('key queue', () => {
     expect(await last).to.equal(steps);
   });
 
-  it('says when it is idle', async () => {
+  it('calls the idle callback once no key is locked', async () => {
     const queue = new KeyQueue();
     const disk = new Deferred<void>();
     let told = 0;
@@ -95,7 +95,7 @@ describe('key queue', () => {
     await held;
   });
 
-  it('is settled once every step has run that was there before, not later ones', async () => {
+  it('resolves settled() after all earlier operations without waiting for later ones', async () => {
     const queue = new KeyQueue();
     expect(queue.settled()).to.equal(undefined);
     const [a, b, late] = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
@@ -120,7 +120,7 @@ describe('key queue', () => {
     expect(queue.idle).to.equal(true);
   });
 
-  it('is settled also where a step fails', async () => {
+  it('resolves settled() even when an operation fails', async () => {
     const queue = new KeyQueue();
     const disk = new Deferred<void>();
     const held = Promise.resolve(queue.run('a', () => disk)).catch(() => 'failed');

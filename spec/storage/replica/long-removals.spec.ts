@@ -1,4 +1,6 @@
-/** Rows that one delete or flush has left behind by the thousand. */
+/**
+ * Tests the background removal of the thousands of rows that one DEL or FLUSHDB can leave behind.
+ */
 import { expect } from 'chai';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import {
@@ -14,7 +16,7 @@ import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 const many = 6000;
 const actor = 8;
-/** Covers the elements with stamps up to `many`. */
+/** A delete that supersedes all elements with timestamps up to `many`. */
 const deleted: Record = { vv: [{ actor, stamp: many }], siblings: [] };
 
 function member(stamp: number): Record {
@@ -22,10 +24,10 @@ function member(stamp: number): Record {
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
 }
 
-describe('rows that have died by the thousand', () => {
+describe('bulk cleanup of dead element rows', () => {
   let rig: ReplicaRig;
   let sweeper: Sweeper;
-  /** Ends the time in which clients leave no pause. */
+  /** Ends the simulated client load that blocks background work. */
   let relax: () => void;
 
   const absorb = (key: string, stamp: number) =>
@@ -56,7 +58,7 @@ describe('rows that have died by the thousand', () => {
     await rig.end();
   });
 
-  it('go in the pauses that clients leave, and hold up no small key', async () => {
+  it('throttles the cleanup of a large collection without delaying that of a small one', async () => {
     await fill('large');
     await remove('large');
     sweep('large');
@@ -65,12 +67,12 @@ describe('rows that have died by the thousand', () => {
     await fill('small', 10);
     await remove('small');
     sweep('small');
-    expect(await rowsInAWhile(), 'with the small key, and none of its rows').to.equal(left + 1);
+    expect(await rowsInAWhile(), 'only the tombstone of the small key is added').to.equal(left + 1);
     relax();
     expect(await rowsInAWhile(), 'the two keys').to.equal(2);
   });
 
-  it('stop giving way once their key is deleted again', async () => {
+  it('stops throttling the cleanup when the same key is deleted again', async () => {
     let slices = 0;
     rig.slice = () => {
       slices += 1;
@@ -85,7 +87,7 @@ describe('rows that have died by the thousand', () => {
     expect(slices).to.be.within(1, 5);
   });
 
-  it('do not hide an element that the delete had not seen', async () => {
+  it('preserves and reports an element written concurrently with the delete', async () => {
     const hidden: string[] = [];
     sweeper.onHidden = ({ key }) => hidden.push(key.toString());
     await fill('large', many + 1);
@@ -96,13 +98,13 @@ describe('rows that have died by the thousand', () => {
     expect(hidden).to.include('large');
   });
 
-  it('are not taken back from an owner that still has them', async () => {
+  it('ignores a deleted element replicated by an owner that has not cleaned it up', async () => {
     await remove('large');
     await rig.run(Promise.all([absorb('large', many), absorb('large', many + 1)]));
     expect(rig.store.records).to.equal(2);
   });
 
-  it('are not sent to an owner that asks for all elements', async () => {
+  it('omits nearly all dead elements when another owner requests the collection', async () => {
     await rig.run(sweeper.stop());
     await fill('large', many + 1);
     await remove('large');
@@ -118,7 +120,7 @@ describe('rows that have died by the thousand', () => {
     expect(names.length).to.be.below(many / 100);
   });
 
-  it('go in those pauses after a flush too', async () => {
+  it('throttles the deletion of flushed rows while clients are busy', async () => {
     await fill('large');
     await rig.run(rig.replica.flush([0]));
     expect(await rowsInAWhile()).to.be.within(500, 1000);

@@ -7,8 +7,8 @@ import { placeOf } from './replica-rig.ts';
 
 const keys = ['a', 'b', 'c'];
 
-describe('the overlay', () => {
-  it('finds the newest rows of the elements of a key that are not committed, and no others', () => {
+describe('PendingWriteOverlay', () => {
+  it('returns exactly the latest uncommitted element rows of a collection', () => {
     const write = fc.record({ key: fc.constantFrom(...keys), name: fc.constantFrom('', 'x', 'y') });
     const step = fc.oneof(
       { arbitrary: write, weight: 6 },

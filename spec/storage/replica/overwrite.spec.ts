@@ -9,7 +9,7 @@ import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
 const place = placeOf('k');
 const text = fc.string({ maxLength: 200 });
-/** Milliseconds after the write; 0: never. */
+/** TTL in milliseconds, or 0 for none. */
 const expiry = fc.constantFrom(0, 0, -1, 50, 60_000);
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant('set' as const), text, expiry }) },
@@ -25,13 +25,13 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** A DYN.PUT that has seen nothing. */
+/** A DYN.PUT with an empty context, which creates a sibling. */
 function putBeside(current: Current): Decision<void> {
   const sibling = plainSibling(current.issue([]), Buffer.from('beside'));
   return { record: put(current.record, [], sibling), result: undefined };
 }
 
-/** Everything but `set`, which is what the two replicas do in two ways. */
+/** Applies any step except `set`, for which the two replicas use different code paths. */
 async function take(rig: ReplicaRig, next: Exclude<Step, { kind: 'set' }>): Promise<void> {
   const { replica } = rig;
   const { vv } = await rig.run(replica.readRecord(place));
@@ -46,8 +46,8 @@ async function take(rig: ReplicaRig, next: Exclude<Step, { kind: 'set' }>): Prom
   }
 }
 
-describe('a plain SET', () => {
-  it('leaves the same bytes behind, whether what is held is decoded or not', async () => {
+describe('SET fast path', () => {
+  it('stores identical bytes through the SET fast path and the general write path', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
         const [quick, careful] = [await ReplicaRig.started(seed), await ReplicaRig.started(seed)];
@@ -81,7 +81,7 @@ describe('a plain SET', () => {
     );
   });
 
-  it('is seen at a glance once it is committed, and until then what was before it', async () => {
+  it('does not expose a write to non-blocking reads until it commits', async () => {
     const rig = await ReplicaRig.started(1);
     const seen = new Set<string | undefined>();
     for (const text of ['1', '2', '3', '4', '5', '6', '7', '8']) {

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { Locator } from '../../../lib/storage/records/place.ts';
 import { PastLives } from '../../../lib/storage/replica/past-lives.ts';
 
-describe('Past lives', () => {
-  it('are those of one key in one database', () => {
+describe('PurgedKeyTimestamps', () => {
+  it('tracks a purged key separately from the same name in other databases', () => {
     const locator = new Locator(Buffer.alloc(32, 7));
     const places = Array.from({ length: 16 }, (_, db) => locator.locate(db, Buffer.from('k')));
     const lives = new PastLives();

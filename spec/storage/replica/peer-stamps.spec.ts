@@ -4,8 +4,8 @@ import { PeerStamps } from '../../../lib/storage/replica/peer-stamps.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { LogBook } from '../../support/logs.ts';
 
-describe('stamps of other nodes', () => {
-  it('far ahead are worth a warning, but not those of a node that was restarted', () => {
+describe('PeerTimestamps', () => {
+  it('warns about a future timestamp only if a peer restart cannot explain it', () => {
     const system = new VirtualTime(1).system();
     const log = new LogBook();
     const stamps = new PeerStamps({ ...system, log }, new StampClock(0));
@@ -19,7 +19,7 @@ describe('stamps of other nodes', () => {
     expect(observe(60_000)).to.deep.equal([2, 1]);
   });
 
-  it('are no news when their record is seen again', async () => {
+  it('does not warn again when the same skewed timestamp is received repeatedly', async () => {
     const time = new VirtualTime(1);
     const system = time.system();
     const log = new LogBook();
@@ -34,7 +34,7 @@ describe('stamps of other nodes', () => {
     expect(log.warnings).to.have.length(2);
   });
 
-  it('are followed where this node writes in their stead, as far as a restart explains', () => {
+  it('advances the clock past that of a replaced coordinator by at most 15 seconds', () => {
     const system = new VirtualTime(1).system();
     const clock = new StampClock(0);
     const stamps = new PeerStamps(system, clock);

@@ -5,10 +5,10 @@ import { placeOfElement } from '../../../lib/storage/records/place.ts';
 import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
-describe('a collection', () => {
+describe('CollectionPreloader', () => {
   for (const [title, count, inMemory] of [
-    ['that is large is in memory soon after a start', largeMin, largeMin],
-    ['that is small is read when it is needed', 100, 0],
+    ['preloads a large collection after startup', largeMin, largeMin],
+    ['does not preload a small collection', 100, 0],
   ] as const) {
     it(title, async () => {
       const rig = await ReplicaRig.started(1);

@@ -4,11 +4,11 @@ import { dataKey } from '../../../lib/storage/engine/keys.ts';
 import { RecordCache } from '../../../lib/storage/replica/rows/record-cache.ts';
 
 const key = (number: number): Buffer => Buffer.from(`key:${number}`);
-/** Few different hashes, so that probing and colliding keys are the rule. */
+/** Produces few distinct hashes, so that collisions and probing are common. */
 const hashOf = (number: number): number => (Math.imul(number % 37, 0x9e3779b9) >>> 0) % 4096;
 
-describe('record cache', () => {
-  it('answers what was put last, that a key is absent, or that it knows nothing', () => {
+describe('RecordCache', () => {
+  it('distinguishes a cached row, a key known to be absent and a cache miss', () => {
     const cache = new RecordCache(1024 * 1024);
     expect(cache.get(1, key(1))).to.equal(undefined);
     cache.put(1, key(1), Buffer.from('one'));
@@ -20,7 +20,7 @@ describe('record cache', () => {
     expect(cache.get(1, key(1))).to.equal(undefined);
   });
 
-  it('never answers anything but the last row, whatever it forgets', () => {
+  it('never returns a stale row under random puts, removals and evictions', () => {
     const operation = fc.record({
       kind: fc.constantFrom('put', 'put', 'put', 'get', 'remove'),
       number: fc.nat(200),
@@ -30,7 +30,8 @@ describe('record cache', () => {
       fc.property(fc.array(operation, { minLength: 100, maxLength: 600 }), (operations) => {
         const cache = new RecordCache(200 * 1024);
         const rows = new Map<number, Buffer>();
-        // As in a write: the row before is found under the very bytes that the next one comes with.
+        // Reuse each key buffer, as a read followed by a write does, to exercise the last-lookup
+        // shortcut.
         const keys = Array.from({ length: 201 }, (_, number) => key(number));
         operations.forEach(({ kind, number, length }, step) => {
           const its = keys[number] as Buffer;
@@ -53,7 +54,7 @@ describe('record cache', () => {
     );
   });
 
-  it('finds a record by the key of a client alone', () => {
+  it('finds a cached record by client key when the key is short', () => {
     const cache = new RecordCache(1024 * 1024);
     const long = Buffer.alloc(200, 'k');
     const records = [
@@ -70,7 +71,7 @@ describe('record cache', () => {
     expect(cache.getOf(9, 0, key(3))).to.equal(undefined);
   });
 
-  it('stays within its bytes and keeps the newest', () => {
+  it('stays within its memory limit and keeps the newest rows', () => {
     const bytesMax = 2 * 1024 * 1024;
     const cache = new RecordCache(bytesMax);
     for (let number = 0; number < 100_000; number += 1) {
@@ -82,7 +83,7 @@ describe('record cache', () => {
     expect(newest?.[0]).to.equal(99_999 % 251);
   });
 
-  it('takes no more memory for rows that are replaced or deleted all the time', () => {
+  it('reuses the space of deleted rows instead of growing the cache', () => {
     const cache = new RecordCache(64 * 1024 * 1024);
     const lasting = Array.from({ length: 100 }, (_, number) => key(-1 - number));
     for (const [number, one] of lasting.entries())
@@ -98,7 +99,7 @@ describe('record cache', () => {
     expect(found).to.deep.equal(lasting.map((_, number) => number));
   });
 
-  it('gives a row that is read a second chance over rows that are not', () => {
+  it('does not evict a row that is read regularly', () => {
     const cache = new RecordCache(1024 * 1024);
     const hot = key(-1);
     cache.put(7, hot, Buffer.alloc(100, 1));
@@ -108,7 +109,7 @@ describe('record cache', () => {
     }
   });
 
-  it('does not keep what would fill half of it, and forgets the smaller row before that', () => {
+  it('does not cache a row larger than half the budget and evicts its previous version', () => {
     const cache = new RecordCache(1024 * 1024);
     for (const before of [10, 100_000]) {
       cache.put(1, key(1), Buffer.alloc(before));
@@ -117,7 +118,7 @@ describe('record cache', () => {
     }
   });
 
-  it('keeps a long row without a copy, in room that short ones give up and get back', () => {
+  it('caches a large row without copying it, borrowing memory from the slabs until it is evicted', () => {
     const bytesMax = 4 * 1024 * 1024;
     const cache = new RecordCache(bytesMax);
     const fill = (): number => {

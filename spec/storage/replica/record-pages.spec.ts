@@ -40,8 +40,8 @@ async function filled(seed: number, records: readonly Record[]): Promise<[Replic
   return [rig, places];
 }
 
-describe('pages of records', () => {
-  it('show each record of the slots once, in the order of the keys, whatever their size', async () => {
+describe('RecordPages', () => {
+  it('returns each record in the slot range once and in key order for any page size', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
@@ -76,7 +76,7 @@ describe('pages of records', () => {
     );
   });
 
-  it('leave out what a flush hides, and keep what it does not know', async () => {
+  it('omits flushed siblings from paged records and keeps newer ones', async () => {
     const records = fc.sample(full, { seed: 4, numRuns: 30 });
     const [rig] = await filled(4, records);
     await rig.run(rig.replica.flush([0], 3));
@@ -92,7 +92,7 @@ describe('pages of records', () => {
     await rig.end();
   });
 
-  it('pass over a corrupt row, which the store counts and names in the log', async () => {
+  it('skips, counts and logs a corrupt row while paging', async () => {
     const rig = await ReplicaRig.started(5);
     for (const name of ['a', 'b', 'c'])
       await rig.run(rig.replica.mutate(placeOf(name), setting(name)));
@@ -107,7 +107,7 @@ describe('pages of records', () => {
   });
 });
 
-describe('a record that is dropped', () => {
+describe('dropIfUnchanged', () => {
   const place = placeOf('k');
 
   async function rowOf(rig: ReplicaRig): Promise<Buffer> {
@@ -116,7 +116,7 @@ describe('a record that is dropped', () => {
     return found.row;
   }
 
-  it('is gone with its agenda row and what it counted for', async () => {
+  it('deletes a record with its cleanup index entry and updates the counters', async () => {
     const rig = await ReplicaRig.started(1);
     await rig.run(rig.replica.mutate(place, setting('v')));
     const expiring = placeOf('e');
@@ -144,7 +144,7 @@ describe('a record that is dropped', () => {
     await rig.end();
   });
 
-  it('takes its actors along', async () => {
+  it('uses a new actor for writes after the record was dropped', async () => {
     const rig = await ReplicaRig.started(2);
     const before = await rig.run(rig.replica.mutate(place, setting('v')));
     await rig.run(rig.replica.upkeep.dropIfUnchanged(place, await rowOf(rig)));
@@ -154,7 +154,7 @@ describe('a record that is dropped', () => {
     await rig.end();
   });
 
-  it('stays if it has changed, committed or not', async () => {
+  it('does not drop a record that has changed, even if the change is uncommitted', async () => {
     const rig = await ReplicaRig.started(3);
     await rig.run(rig.replica.mutate(place, setting('v')));
     const row = await rowOf(rig);
@@ -167,7 +167,7 @@ describe('a record that is dropped', () => {
     await rig.end();
   });
 
-  it('is a matter of this node: nothing there is no drop', async () => {
+  it('returns false when the record to drop does not exist', async () => {
     const rig = await ReplicaRig.started(4);
     expect(await rig.run(rig.replica.upkeep.dropIfUnchanged(place, Buffer.from('row')))).to.equal(
       false,

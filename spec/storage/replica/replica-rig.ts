@@ -1,4 +1,6 @@
-/** What one node stores, over a simulated disk: started, crashed and started again. */
+/**
+ * Test harness for one node's replica on a simulated disk, with support for crashes and restarts.
+ */
 
 import type { Later } from '../../../lib/base/later.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
@@ -28,12 +30,12 @@ export function placeOf(name: string, db = 0): Place {
   return locator.locate(db, Buffer.from(name));
 }
 
-/** The id of a node, as the target of hints. */
+/** Returns a node ID to use as a hint target. */
 export function nodeId(digit: number): Buffer {
   return Buffer.alloc(20, digit);
 }
 
-/** A plain SET. */
+/** Returns a mutation that performs an unconditional SET. */
 export function setting(text: string, expireAtMs = 0): (current: Current) => Decision<Record> {
   return (current) => {
     const dot = current.issue(current.vv);
@@ -46,10 +48,10 @@ export function setting(text: string, expireAtMs = 0): (current: Current) => Dec
 export class ReplicaRig {
   readonly time: VirtualTime;
   readonly disk: SimStorage;
-  /** What paced work of the replica waits for. */
+  /** Throttled background work awaits this before each time slice. Tests may replace it. */
   slice = (): Promise<void> => Promise.resolve();
   quotaBytes = Number.POSITIVE_INFINITY;
-  /** What was logged for people to see: the message and its fields. */
+  /** The warnings logged so far, as message and fields. */
   readonly warnings: (readonly [string, object | undefined])[] = [];
   #life = 0;
   #parts: {
@@ -68,7 +70,7 @@ export class ReplicaRig {
     this.#parts = this.#process();
   }
 
-  /** `time`: shared with other nodes. */
+  /** Creates and opens a replica. Pass `time` to share a clock with other nodes. */
   static async started(seed: number, time = new VirtualTime(seed)): Promise<ReplicaRig> {
     const rig = new ReplicaRig(time);
     await rig.#open();
@@ -119,7 +121,7 @@ export class ReplicaRig {
     await this.#open();
   }
 
-  /** Until the storage takes writes again. */
+  /** Advances time until storage accepts writes again. */
   async awaitFenceLifted(): Promise<void> {
     while (this.store.state === 'fenced') await this.time.advance(100);
   }

@@ -23,7 +23,7 @@ async function entriesOf(
     const last = page.entries.at(-1);
     if (page.next !== undefined) {
       expect(page.next).to.be.within(from + 1, to - 1);
-      expect(page.next % positionStep, 'not within a step').to.equal(0);
+      expect(page.next % positionStep, 'a page must end at a cursor step boundary').to.equal(0);
       if (last !== undefined) expect(last.position).to.be.below(page.next);
     }
     entries.push(...page.entries);
@@ -32,8 +32,8 @@ async function entriesOf(
   return entries;
 }
 
-describe('a page of a scan over the ring', () => {
-  it('covers every record of the database once, up to a position, in order', async () => {
+describe('replica pages for a ring-wide SCAN', () => {
+  it('returns each record of the database once and in order, up to the end position', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.integer({ min: 1, max: 9 }), async (seed, count) => {
         const rig = await ReplicaRig.started(seed);
@@ -41,7 +41,7 @@ describe('a page of a scan over the ring', () => {
         const records = fc.sample(closeRecord(), { numRuns: 40, seed });
         const held = new Map<string, Record>();
         for (const [index, record] of records.entries()) {
-          // Keys of one slot and hash lie at one position: databases make such.
+          // The same key name in two databases has the same scan position.
           const place = placeOf(`k${index % 30}`, index < 30 ? 0 : 1);
           await rig.run(rig.replica.absorb(place, record));
           if (index < 30 && record.vv.length > 0) held.set(`k${index}`, record);
@@ -65,7 +65,7 @@ describe('a page of a scan over the ring', () => {
     );
   });
 
-  it('covers only the slots that are asked for, each of their records once', async () => {
+  it('returns each record in the requested slots once, and no others', async () => {
     const range = fc
       .tuple(fc.nat({ max: 16383 }), fc.nat({ max: 3000 }))
       .map(([start, more]) => ({ start, end: Math.min(start + more, 16383) }));
@@ -98,7 +98,7 @@ describe('a page of a scan over the ring', () => {
     );
   });
 
-  it('reads hardly more than the slots that are asked for', async () => {
+  it('reads almost no rows outside the requested slots', async () => {
     const rig = await ReplicaRig.started(5);
     const names = Array.from({ length: 2000 }, (_, index) => `k${index}`);
     await rig.run(
@@ -123,7 +123,7 @@ describe('a page of a scan over the ring', () => {
     await rig.end();
   });
 
-  it('lets the newest of several replicas decide', async () => {
+  it('ranks deletes and TTL changes above the write that they replace', async () => {
     const rig = await ReplicaRig.started(2);
     const value = { ...siblingOf({ actor: 1, stamp: 5 }), order: 5 };
     const written = put(emptyRecord, [], value);
@@ -153,8 +153,8 @@ describe('a page of a scan over the ring', () => {
   });
 });
 
-describe('a small database beside a large one', () => {
-  it('is shown in one page, and a random key of it found', async () => {
+describe('scanning a small database next to a large one', () => {
+  it('finds the only key of a small database in one SCAN page and with RANDOMKEY', async () => {
     const rig = await ReplicaRig.started(3);
     const written = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     for (let n = 0; n < 1000; n += 1) await rig.run(rig.replica.absorb(placeOf(`k${n}`), written));

@@ -35,7 +35,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Begins it; what settles once it is done. */
+/** Starts a step and returns its result without waiting for it. */
 function start(rig: ReplicaRig, step: Step): Later<unknown> {
   if (step.kind === 'set') {
     const { ttlMs } = step;
@@ -52,7 +52,7 @@ function start(rig: ReplicaRig, step: Step): Later<unknown> {
   return undefined;
 }
 
-/** What reading everything finds. */
+/** Counts the keys in each test key's slot by scanning storage. */
 async function found(rig: ReplicaRig): Promise<number[]> {
   const counts: number[] = [];
   for (const key of names) {
@@ -63,8 +63,8 @@ async function found(rig: ReplicaRig): Promise<number[]> {
   return counts;
 }
 
-describe('the counts of slots', () => {
-  it('are what reading every row finds, whatever happens while a census is under way', async () => {
+describe('SlotCounts', () => {
+  it('keeps per-slot key counts exact despite writes, flushes and crashes during a recount', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), async (seed, steps) => {
         const rig = await ReplicaRig.started(seed);
@@ -91,7 +91,7 @@ describe('the counts of slots', () => {
     );
   });
 
-  it('are not complete before a census has counted everything', async () => {
+  it('reports slot counts as incomplete until the first scan finishes', async () => {
     const rig = await ReplicaRig.started(1);
     expect(rig.slotCounts.complete).to.equal(false);
     await rig.run(rig.store.verified);

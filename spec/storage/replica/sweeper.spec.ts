@@ -17,7 +17,7 @@ import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
 const place = placeOf('k');
 
-/** A write that has seen nothing, and a DEL. */
+/** Returns a write with an empty causal context, which creates a sibling. */
 function beside(expireAtMs: number): (current: Current) => Decision<undefined> {
   return (current) => {
     const sibling = plainSibling(current.issue(nothingSeen), Buffer.from('w'), expireAtMs);
@@ -45,8 +45,8 @@ async function agendaOf(rig: ReplicaRig): Promise<readonly string[]> {
   return rows.map(({ key }) => key.toString('hex'));
 }
 
-describe('a key that expires', () => {
-  it('counts until its last value does, and moves in the agenda only when it is looked at', async () => {
+describe('active expiry', () => {
+  it('counts a key until its latest TTL expires, without reindexing it on every TTL refresh', async () => {
     const rig = await ReplicaRig.started(1);
     const sweeper = sweeperOf(rig, () => false);
     const start = Math.round(rig.time.wallMs);
@@ -69,7 +69,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('stays as a record while other nodes may know of it, and is forgotten by one that is alone', async () => {
+  it('keeps dead records while they have other owners and purges them on a single node', async () => {
     const rig = await ReplicaRig.started(3);
     let alone = false;
     const sweeper = sweeperOf(rig, () => alone);
@@ -103,7 +103,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('is found by the clock, also by one that has stepped back', async () => {
+  it('expires keys on time after the wall clock steps back', async () => {
     const rig = await ReplicaRig.started(4);
     const sweeper = sweeperOf(rig, () => true);
     await rig.run(rig.replica.mutate(place, setting('v', Math.round(rig.time.wallMs) + 1000)));
@@ -119,7 +119,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('counts again when a clock that ran ahead is right again', async () => {
+  it('counts a prematurely expired key as live again once the clock is corrected', async () => {
     const rig = await ReplicaRig.started(5);
     const sweeper = sweeperOf(rig, () => false);
     const expireAtMs = Math.round(rig.time.wallMs) + 600_000;
@@ -138,7 +138,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('is told of in time while what a flush has hidden is removed', async () => {
+  it('reports an expiry promptly while flushed records are still being deleted', async () => {
     const rig = await ReplicaRig.started(6);
     const sweeper = sweeperOf(rig, () => true);
     const others = Array.from({ length: 3000 }, (_, index) => placeOf(`other${index}`));
@@ -156,7 +156,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('is told of in time although it was stored later', async () => {
+  it('promptly expires a key whose TTL elapsed before its write committed', async () => {
     const rig = await ReplicaRig.started(7);
     const sweeper = sweeperOf(rig, () => true);
     rig.disk.slowness = 1000;
@@ -170,7 +170,7 @@ describe('a key that expires', () => {
     await rig.end();
   });
 
-  it('is looked at earlier if it is written to expire earlier', async () => {
+  it('moves the cleanup index entry earlier when the TTL is shortened', async () => {
     const rig = await ReplicaRig.started(2);
     const start = Math.round(rig.time.wallMs);
     await rig.run(rig.replica.mutate(place, setting('v', start + 100_000)));

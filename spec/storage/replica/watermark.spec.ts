@@ -12,11 +12,11 @@ import {
 const self = 7;
 const bytes = Buffer.alloc(0);
 
-/** Elements by name, each with what its record shows, and the count beside them. */
+/** A model collection: the live siblings of each element, plus the watermark under test. */
 class Elements {
   readonly shown = new Map<number, readonly Sibling[]>();
   watermark: Watermark = noWatermark;
-  /** Stamps of removals whose rows are still there. */
+  /** Timestamps of the removals whose rows have not been purged yet. */
   removed: number[] = [];
   #stamp = 0;
 
@@ -36,7 +36,7 @@ class Elements {
     this.#changed(dot, before, true);
   }
 
-  /** A write of another node, beside what is there. */
+  /** Adds a concurrent sibling written by another node. */
   receive(name: number): void {
     this.#stamp += 1;
     const other = plainSibling({ actor: 3, stamp: this.#stamp }, bytes);
@@ -57,7 +57,7 @@ class Elements {
 }
 
 const change = fc.record({
-  // Mostly a queue: new names come at one end, and the oldest go.
+  // Mostly queue operations: push new names and pop the oldest.
   kind: fc.constantFrom<'push' | 'pop' | 'rewrite' | 'remove' | 'receive'>(
     ...(['push', 'pop', 'push', 'pop', 'rewrite', 'remove', 'receive'] as const),
   ),
@@ -65,8 +65,8 @@ const change = fc.record({
   at: fc.nat(100),
 });
 
-describe('what is gone from a collection', () => {
-  it('never includes a living element', () => {
+describe('PurgeWatermark', () => {
+  it('never advances the purge watermark past a live element', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 25 }), (changes) => {
         const elements = new Elements();
@@ -92,7 +92,7 @@ describe('what is gone from a collection', () => {
     );
   });
 
-  it('grows with a queue that never gets empty, so that few removed ones are left', () => {
+  it('bounds the number of unpurged rows in a queue that never drains', () => {
     for (const length of [1, 60, 5000]) {
       const elements = new Elements();
       for (let name = 0; name < length; name += 1) elements.write(name);
@@ -104,7 +104,7 @@ describe('what is gone from a collection', () => {
     }
   });
 
-  it('is counted anew under another name of the node', () => {
+  it('resets the purge watermark when the node switches to a new actor', () => {
     const elements = new Elements();
     for (let name = 0; name < 10; name += 1) elements.write(name);
     elements.remove(0);

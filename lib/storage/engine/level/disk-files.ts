@@ -1,7 +1,7 @@
 /**
- * The small files of a data directory, and other work with the file system that the engine does not
- * do. A name is replaced by writing a temporary file and renaming it; a rename is durable only once
- * the directory has been synced. One write of a name at a time.
+ * File system access for everything in the data directory that LevelDB does not manage. A file is
+ * replaced by writing a temporary file and renaming it; the rename is durable only once the
+ * directory is synced. Callers must not write the same file concurrently.
  */
 import { fdatasync, fsync, write, writeSync } from 'node:fs';
 import {
@@ -22,16 +22,19 @@ import { isError, StoreError } from '../../../base/errors.ts';
 import { makeDirectories } from '../../../base/runtime/directories.ts';
 import type { LogFile, SmallFiles } from '../storage.ts';
 
-/** By number, because a FileHandle under Yarn's Plug'n'Play cannot sync. */
+/** Syncs by file descriptor, because `FileHandle.sync` does not work under Yarn Plug'n'Play. */
 const syncFile = promisify(fsync);
 const syncData = promisify(fdatasync);
 
 const zeros = Buffer.alloc(1024 * 1024);
 /** The unit of `blocks` in the result of `stat`, on every file system. */
 const statBlockBytes = 512;
-/** More than the engine makes while it opens. A disk has no room once it can hold no more files. */
+/**
+ * The disk counts as full with fewer free inodes than this. LevelDB creates fewer files when it
+ * opens.
+ */
 const filesOfOpening = 32;
-/** Enough for an opening for reads. */
+/** Number of inodes to reserve, which is enough to open storage for reads. */
 const spareFiles = 12;
 
 export class DiskFiles implements SmallFiles {
@@ -47,7 +50,7 @@ export class DiskFiles implements SmallFiles {
     return unlessAbsent(naming(path, readFile(path)), undefined);
   }
 
-  /** undefined: there is no such file. */
+  /** Returns the file size, or undefined if the file does not exist. */
   async size(name: string): Promise<number | undefined> {
     return (await unlessAbsent(stat(join(this.#directory, name)), undefined))?.size;
   }
@@ -114,7 +117,7 @@ export class DiskFiles implements SmallFiles {
   async freeBytes(): Promise<number> {
     try {
       const { bavail, bsize, files, ffree } = await statfs(this.#directory);
-      // Where `files` is 0, the file system has no limit of its own for them.
+      // `files` is 0 on file systems that have no inode limit.
       const isFullOfFiles = files > 0 && ffree < filesOfOpening;
       return isFullOfFiles ? 0 : bavail * bsize;
     } catch (error) {
@@ -141,7 +144,9 @@ export class DiskFiles implements SmallFiles {
     }
   }
 
-  /** Those that were made stay if the next one fails. */
+  /**
+   * Reserves inodes by creating empty files. After a failure, the files created so far are kept.
+   */
   async #reserveFiles(folder: string): Promise<void> {
     try {
       await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -173,20 +178,23 @@ export class DiskFiles implements SmallFiles {
   }
 }
 
-/** A folder of empty files beside a reserve: a disk may run out of files before bytes. */
+/**
+ * Returns the directory of empty files that accompanies a space reservation, since a disk may run
+ * out of inodes before bytes.
+ */
 function spareFilesOf(path: string): string {
   return `${path}-files`;
 }
 
-/** When writing a file of this directory was last slow. */
+/** Time of the last slow append, shared by all log files in a directory. */
 interface Slowness {
   lastMs: number;
 }
 
 /**
- * Appends are synchronous calls, as in Redis: handing one to another thread takes longer than a
- * fast disk, and four times the latency. But waiting for a slow disk would stop the whole node. So
- * for a while after a slow append, and during a sync, another thread does it.
+ * Appends are normally synchronous, as in Redis: on a fast disk, going through the thread pool
+ * quadruples their latency. A slow disk would block the whole node, though, so appends use the
+ * thread pool during an fsync and for a while after an append exceeds this threshold.
  */
 const slowMs = 50;
 const distrustMs = 10_000;
@@ -197,7 +205,10 @@ class DiskLogFile implements LogFile {
   readonly #slowness: Slowness;
   #isNamed = false;
   #syncs = 0;
-  /** Settles when no sync is under way: the number of a closed file may belong to another one. */
+  /**
+   * Resolves when no fsync is in flight. `close` waits for this because a closed file descriptor
+   * may be reused.
+   */
   #still = Promise.resolve();
 
   constructor(file: FileHandle, directory: string, slowness: Slowness) {
@@ -262,14 +273,16 @@ export async function makeDirectory(path: string): Promise<void> {
   await syncDirectory(dirname(resolve(path)));
 }
 
-/** A file system that keeps names by itself, as /proc, answers EINVAL. */
+/** Syncs a directory. Ignores EINVAL, which virtual file systems such as /proc return. */
 export function syncDirectory(path: string): Promise<void> {
   return syncPath(path).catch((error: unknown) => {
     if (!(isError(error) && 'code' in error && error.code === 'EINVAL')) throw error;
   });
 }
 
-/** Syncs the files of a directory whose names match; a file may disappear meanwhile. */
+/**
+ * Syncs the files in `directory` that match `names`, ignoring any that are deleted concurrently.
+ */
 export async function syncFiles(directory: string, names: RegExp): Promise<void> {
   for (const name of await readdir(directory)) {
     if (names.test(name)) await unlessAbsent(syncPath(join(directory, name)), undefined);
@@ -311,7 +324,10 @@ export async function exists(path: string): Promise<boolean> {
   return (await unlessAbsent(stat(path), undefined)) !== undefined;
 }
 
-/** The last `bytesMax` bytes as latin1 text; empty if there is no such file. */
+/**
+ * Returns up to `maxBytes` from the end of a file as latin1 text, or an empty string if the file
+ * does not exist.
+ */
 export async function fileTail(path: string, bytesMax: number): Promise<string> {
   const size = (await unlessAbsent(stat(path), undefined))?.size ?? 0;
   if (size === 0) return '';
@@ -358,7 +374,7 @@ async function withFile<T>(
   }
 }
 
-/** What fails in a file that is open does not say in which. */
+/** Adds the path to the error message, because errors on an open file handle do not include it. */
 async function naming<T>(path: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -372,7 +388,7 @@ function syncPath(path: string): Promise<void> {
   return withFile(path, 'r', (file) => syncFile(file.fd));
 }
 
-/** Removes a file after a failure, to free its space. A failure of this is ignored. */
+/** Removes a partially written file to free its space, ignoring errors. */
 async function discard(path: string): Promise<void> {
   await rm(path, { force: true }).catch(() => undefined);
 }

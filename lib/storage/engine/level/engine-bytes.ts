@@ -1,12 +1,15 @@
 /**
- * Reads the elements of LevelDB's files: little-endian integers, LEB128 varints, strings with their
- * length before them, and masked CRC-32C. Throws `Damage` for anything that does not fit. Source:
- * LevelDB's util/coding.h and util/crc32c.h.
+ * Encoding primitives of LevelDB's file formats: little-endian integers, LEB128 varints,
+ * length-prefixed strings and masked CRC-32C. Malformed input throws `LevelCorruptionError`.
+ * Source: LevelDB's util/coding.h and util/crc32c.h.
  */
 import { varintBytes, writeVarint } from '../../../base/bytes.ts';
 import { crc32cOf } from '../../../base/crc32.ts';
 
-/** Why a file of the engine must not reach the engine; the message goes into the refusal. */
+/**
+ * Thrown when a file is too corrupt for LevelDB to open safely. The message becomes part of the
+ * startup error.
+ */
 export class Damage extends Error {
   constructor(what: string) {
     super(what);
@@ -14,7 +17,7 @@ export class Damage extends Error {
   }
 }
 
-/** Reads bytes in order and returns views. */
+/** A sequential reader. Returned buffers share memory with the input. */
 export class EngineReader {
   readonly #bytes: Buffer;
   #at = 0;
@@ -35,27 +38,30 @@ export class EngineReader {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = this.#bytes[this.#at];
-      if (byte === undefined) throw new Damage('a number is cut off');
+      if (byte === undefined) throw new Damage('a varint is truncated');
       this.#at += 1;
       value += (byte & 127) * scale;
-      if (value > Number.MAX_SAFE_INTEGER) throw new Damage('a number is too big');
+      if (value > Number.MAX_SAFE_INTEGER) throw new Damage('a varint is too large');
       if (byte < 128) return value;
     }
   }
 
   take(length: number): Buffer {
     const start = this.#at;
-    if (start + length > this.#bytes.length) throw new Damage('a length is too big');
+    if (start + length > this.#bytes.length) throw new Damage('a length is out of bounds');
     this.#at = start + length;
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** A string with its length before it. */
+  /** Reads a length-prefixed string. */
   string(): Buffer {
     return this.take(this.varint());
   }
 
-  /** The bytes that `read` passes, as text: it does not keep the memory that was read. */
+  /**
+   * Returns the bytes consumed by `read` as a string, which unlike a view does not keep the input
+   * buffer alive.
+   */
   textOf(read: () => void): string {
     const start = this.#at;
     read();
@@ -69,12 +75,12 @@ export function maskedChecksum(bytes: Buffer, start: number, end: number): numbe
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** Whether the stored checksum at `sumAt` is that of bytes[start .. end). */
+/** True if the checksum stored at `sumAt` matches bytes[start .. end). */
 export function hasChecksum(bytes: Buffer, start: number, end: number, sumAt: number): boolean {
   return maskedChecksum(bytes, start, end) === bytes.readUInt32LE(sumAt);
 }
 
-/** Writes what `EngineReader` reads. */
+/** Encodes values in the format that `LevelReader` decodes. */
 export class EngineWriter {
   readonly #parts: Buffer[] = [];
 
@@ -99,8 +105,8 @@ export class EngineWriter {
 }
 
 /**
- * The engine's order of its internal keys: by the client's key, then the newest first. The last
- * eight bytes are the number of the write and its kind.
+ * Compares LevelDB internal keys: by user key, then newest first. The last eight bytes hold the
+ * sequence number and value type.
  */
 export function compareInternal(a: Buffer, b: Buffer): number {
   const order = a.subarray(0, -tagBytes).compare(b.subarray(0, -tagBytes));

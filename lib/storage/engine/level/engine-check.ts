@@ -1,10 +1,12 @@
 /**
- * Checks LevelDB's files before LevelDB opens them. Damage that would abort the process is refused
- * here, in one line that names the file and the remedy. Other damage (a wrong value, a lost batch)
- * passes; the checks of `store.ts` find it. Logs must be readable and not repeat themselves:
- * LevelDB verifies their checksums and drops what fails. Reading takes about 3 s a GB, so of a big
- * map only the lengths are checked, unless more is `wanted`: if the last process died before it had
- * read everything once, and may have been aborted by the engine.
+ * Validates LevelDB's files before LevelDB opens them. Corruption that would abort the process
+ * becomes a one-line startup error that names the file and the remedy. Other damage, such as a
+ * wrong value or a lost batch, is left to the checks in `store.ts`. Logs only need to be readable
+ * and free of duplicate records, since LevelDB verifies their checksums and drops invalid records.
+ *
+ * Reading takes about 3 s per GB, so in a large database only the table sizes are checked unless
+ * `fullCheck` is set. It is set when the previous process died before finishing its first full
+ * scan, because LevelDB may have aborted it.
  */
 import { StoreError } from '../../../base/errors.ts';
 import type { SmallFiles } from '../storage.ts';
@@ -14,10 +16,10 @@ import { type LiveTable, Manifest } from './manifest.ts';
 import { repetitionIn } from './repeated-log.ts';
 import { checkTable } from './table-check.ts';
 
-/** Maps up to this size are always read, which takes a second. */
+/** Databases up to this size are always checked in full, which takes about a second. */
 const smallMapBytesMax = 512 * 1024 * 1024;
 
-/** `files` are those of the engine's directory. */
+/** Throws `cannot-open` if the files in the LevelDB directory are unsafe to open. */
 export async function checkEngine(
   files: Pick<DiskFiles, 'names' | 'read' | 'size'>,
   { wanted, stoppedCleanly }: { readonly wanted: boolean; readonly stoppedCleanly: boolean },
@@ -31,7 +33,7 @@ export async function checkEngine(
   for (const table of tables) await check(files, table);
 }
 
-/** The one in use; undefined: there is no map yet. */
+/** Reads the current MANIFEST. Returns undefined if the database does not exist yet. */
 export async function readManifest(files: Pick<SmallFiles, 'read'>): Promise<Manifest | undefined> {
   const name = await manifestName(files);
   if (name === undefined) return undefined;
@@ -39,11 +41,14 @@ export async function readManifest(files: Pick<SmallFiles, 'read'>): Promise<Man
   if (bytes === undefined) throw refusal(name, 'it is missing');
   const manifest = new Manifest();
   refusing(name, () => manifest.take(bytes));
-  if (!manifest.isWhole) throw refusal(name, 'it is cut off');
+  if (!manifest.isWhole) throw refusal(name, 'it is truncated');
   return manifest;
 }
 
-/** Without CURRENT the engine begins a new map, and removes the tables of the one that is there. */
+/**
+ * Throws if tables or logs exist without CURRENT. LevelDB would create a new database and delete
+ * the existing tables.
+ */
 async function assertNoMap(files: Pick<SmallFiles, 'names'>): Promise<void> {
   const names = await files.names();
   if (names.some((name) => /^\d+\.(ldb|log)$/.test(name)))
@@ -51,8 +56,9 @@ async function assertNoMap(files: Pick<SmallFiles, 'names'>): Promise<void> {
 }
 
 /**
- * The engine takes a log that it cannot open for an empty one, and then removes it. `needed`: the
- * one that is there after a clean stop; after a power cut its name may be lost.
+ * Checks the write-ahead logs, because LevelDB treats an unreadable log as empty and deletes it.
+ * `requiredLog` is the log that must exist after a clean shutdown; after a power failure its
+ * directory entry may be lost.
  */
 async function checkLogs(
   files: Pick<SmallFiles, 'names' | 'read'>,
@@ -62,19 +68,19 @@ async function checkLogs(
   for (const name of logs) {
     const log = await files.read(name);
     if (log !== undefined && repetitionIn(log) !== undefined) {
-      throw refusal(name, 'it repeats itself');
+      throw refusal(name, 'it contains duplicate records');
     }
   }
   if (needed === undefined || logs.some((name) => Number.parseInt(name, 10) === needed)) return;
   throw refusal(`${String(needed).padStart(6, '0')}.log`, 'it is missing');
 }
 
-/** The name of the MANIFEST in use; undefined: there is no map yet. */
+/** Returns the name of the current MANIFEST, or undefined if the database does not exist yet. */
 export async function manifestName(files: Pick<SmallFiles, 'read'>): Promise<string | undefined> {
   const current = await files.read('CURRENT');
   if (current === undefined) return undefined;
   const [, name] = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1')) ?? [];
-  if (name === undefined) throw refusal('CURRENT', 'it names no manifest');
+  if (name === undefined) throw refusal('CURRENT', 'it does not name a manifest');
   return name;
 }
 
@@ -96,7 +102,10 @@ async function checkOne(files: Pick<SmallFiles, 'read'>, table: LiveTable): Prom
   refusing(name, () => checkTable(file, table));
 }
 
-/** Turns the damage of a file into a refusal to open. */
+/**
+ * Runs `check` and converts a `LevelCorruptionError` into a `cannot-open` error that names the
+ * file.
+ */
 export function refusing<T>(name: string, check: () => T): T {
   try {
     return check();

@@ -1,8 +1,9 @@
 /**
- * The format of LevelDB's logs, of which the MANIFEST is one. A log is made of blocks of 32 KB. A
- * record lies in one or, cut in parts, in several; each part has a header: masked CRC-32C of type
- * and bytes (4 bytes), length (2), type (1). The end of a block that no header fits into is zero.
- * The last record may be cut off: its writer died. Source: LevelDB's doc/log_format.md.
+ * LevelDB's log format, which the MANIFEST also uses. A log consists of 32 KB blocks, and a record
+ * that does not fit in its block is split into fragments. Each fragment has a header: masked
+ * CRC-32C of type and payload (4 bytes), length (2), type (1). A block tail too short for a header
+ * is zero-filled. The last record may be truncated if the writer crashed. Source: LevelDB's
+ * doc/log_format.md.
  */
 import { Damage, hasChecksum, maskedChecksum } from './engine-bytes.ts';
 
@@ -12,18 +13,23 @@ export const typeAt = 6;
 
 const types = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
-/** Whether a part of this type is the beginning of a record. */
+/** True if a fragment of this type starts a record. */
 export function beginsRecord(type: number | undefined): boolean {
   return type === types.full || type === types.first;
 }
 
-/** Reads a log piece by piece. Every piece but the last is made of whole blocks. */
+/**
+ * Parses a LevelDB log incrementally. Every input buffer except the last must consist of whole
+ * blocks.
+ */
 export class EngineLogReader {
-  /** The parts of a record that has not ended yet. */
+  /** Fragments of the record being reassembled. */
   #begun: Buffer[] | undefined;
   #isOver = false;
 
-  /** The records that end in this piece, some of them as views of it. Throws Damage. */
+  /**
+   * Yields the records that end in `piece`; some share its memory. Throws `LevelCorruptionError`.
+   */
   *records(piece: Buffer): Generator<Buffer> {
     let at = 0;
     for (;;) {
@@ -41,17 +47,20 @@ export class EngineLogReader {
     }
   }
 
-  /** undefined: the record goes on in the next part. */
+  /** Returns the complete record, or undefined if more fragments follow. */
   #joined(type: number | undefined, part: Buffer): Buffer | undefined {
     const begun = this.#begun;
-    if (beginsRecord(type) !== (begun === undefined)) throw new Damage('a record is not whole');
+    if (beginsRecord(type) !== (begun === undefined)) throw new Damage('a record is incomplete');
     if (type === types.full) return part;
     const parts = [...(begun ?? []), part];
     this.#begun = type === types.last ? undefined : parts;
     return type === types.last ? Buffer.concat(parts) : undefined;
   }
 
-  /** A log may end in a record that is cut off, or, after a power cut, in zeros. */
+  /**
+   * Accepts a truncated last record, or the trailing zeros that a power failure can leave. Anything
+   * else is corruption.
+   */
   #endAt(piece: Buffer, at: number, end: number): void {
     const isCutOff = !this.#isOver && end > piece.length && piece.length % blockBytes !== 0;
     if (!isCutOff && !piece.subarray(at).every((byte) => byte === 0)) {
@@ -61,7 +70,7 @@ export class EngineLogReader {
   }
 }
 
-/** A log of these records. */
+/** Encodes records in LevelDB's log format. */
 export function logOf(records: Iterable<Buffer>): Buffer {
   const parts: Buffer[] = [];
   let at = 0;
@@ -75,7 +84,7 @@ export function logOf(records: Iterable<Buffer>): Buffer {
         at += room;
         room = blockBytes;
       }
-      // A header that fits exactly has an empty part behind it.
+      // If only the header fits in this block, the fragment is empty.
       const to = Math.min(record.length, from + room - headerBytes);
       parts.push(partOf(record.subarray(from, to), isFirst, to === record.length));
       at += headerBytes + to - from;

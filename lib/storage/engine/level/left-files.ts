@@ -1,13 +1,13 @@
 /**
- * The list of what a clean stop has left: files of the engine with their lengths and checksums. A
- * log that was cut short, or one of a later moment beside an older copy, looks sound to the engine:
- * it would serve old values and deleted keys. So an opening compares first, before the engine
- * changes anything.
+ * Records the lengths and checksums of LevelDB's files at a clean shutdown. LevelDB cannot detect a
+ * truncated log, or a newer log left next to a restored backup, and would serve stale values and
+ * deleted keys. Startup therefore checks the files against this inventory before LevelDB modifies
+ * them.
  *
- * The list speaks of the marker of the same stop, too. Whatever opens the storage removes that one,
- * so a list never outlives what it says.
+ * The inventory also lists the marker of the same shutdown. Opening storage always removes that
+ * marker, so a stale inventory is never used.
  *
- *   file = a sealed row: lines of `name length crc32`
+ *   file = a checksummed row: lines of `name length crc32`
  */
 import { StoreError } from '../../../base/errors.ts';
 import { aloneName, markerName } from '../clean-stop.ts';
@@ -25,12 +25,14 @@ interface LeftFile {
   readonly crc: number;
 }
 
-/** In the data directory, which has those of the engine in `level`. */
+/**
+ * The inventory is stored in the data directory. LevelDB's files are in its `level` subdirectory.
+ */
 export class LeftFiles {
   readonly #files: SmallFiles;
   readonly #engineFiles: Pick<SmallFiles, 'names'>;
   readonly #crc32: Crc32;
-  /** The marker that the opening has found. */
+  /** The shutdown marker that was present at startup. */
   #found: LeftFile | undefined;
 
   constructor(files: SmallFiles, engineFiles: Pick<SmallFiles, 'names'>, crc32: Crc32) {
@@ -39,7 +41,10 @@ export class LeftFiles {
     this.#crc32 = crc32;
   }
 
-  /** To be called when the engine is closed; without a marker of this stop nothing is noted. */
+  /**
+   * Writes the inventory. Call after closing LevelDB. Does nothing unless this process has written
+   * a shutdown marker.
+   */
   async note(): Promise<void> {
     const marker = await this.#read(markerName);
     if (marker === undefined || marker.crc === this.#found?.crc) return;
@@ -55,14 +60,16 @@ export class LeftFiles {
     await this.#files.write(listName, row, true);
   }
 
-  /** Throws `cannot-open` if the files of a node alone are not as they were left. */
+  /**
+   * In a single-node ring, throws `cannot-open` if the files have changed since the clean shutdown.
+   */
   async check(): Promise<void> {
     const present = await this.#read(markerName);
     this.#found = present;
     if ((await this.#files.read(aloneName)) === undefined) return;
     const [marker, ...listed] = await this.#listed();
     if (marker === undefined || present === undefined) return;
-    // Another stop, of a version that writes no list.
+    // The marker is from a later shutdown, by a release that does not write an inventory.
     if (present.bytes === marker.bytes && present.crc !== marker.crc) return;
     for (const file of [marker, ...listed]) compare(file, await this.#read(file.name));
     const newest = Math.max(...listed.map(({ name }) => logNumber(name)));
@@ -72,7 +79,7 @@ export class LeftFiles {
     }
   }
 
-  /** Before the engine opens its files, and changes them. */
+  /** Deletes the inventory. Call before LevelDB opens and modifies its files. */
   async forget(): Promise<void> {
     if ((await this.#files.read(listName)) !== undefined) await this.#files.remove(listName);
   }
@@ -80,7 +87,7 @@ export class LeftFiles {
   async #listed(): Promise<readonly LeftFile[]> {
     const row = await this.#files.read(listName);
     if (row === undefined) return [];
-    if (!isSound(listKey, row, this.#crc32)) throw damaged(listName, 'it is not whole');
+    if (!isSound(listKey, row, this.#crc32)) throw damaged(listName, 'it fails its checksum');
     const lines = row.toString('latin1', bodyStart, bodyEnd(row)).trimEnd().split('\n');
     return lines.map((line) => {
       const [name = '', bytes, crc] = line.split(' ');
@@ -99,7 +106,7 @@ export class LeftFiles {
   }
 }
 
-/** Negative for other files. */
+/** Returns the number in a LevelDB log file name, or -1 for any other file. */
 function logNumber(name: string): number {
   return Number(logPattern.exec(name)?.[1] ?? -1);
 }
@@ -107,7 +114,7 @@ function logNumber(name: string): number {
 function compare(listed: LeftFile, present: LeftFile | undefined): void {
   const { name, bytes, crc } = listed;
   if (present === undefined) throw damaged(name, 'it is missing');
-  if (present.bytes < bytes) throw damaged(name, 'it is cut off');
+  if (present.bytes < bytes) throw damaged(name, 'it is truncated');
   if (present.bytes > bytes || present.crc !== crc) throw damaged(name, 'it has changed');
 }
 

@@ -1,17 +1,16 @@
 /**
- * The real storage: LevelDB (classic-level), in the subdirectory `level` of the data directory,
- * beside the small files. `store.ts` finds the data that LevelDB is known to lose without an error.
+ * The production storage engine: LevelDB (classic-level) in the `level` subdirectory of the data
+ * directory. LevelDB can lose data silently; `store.ts` detects that.
  *
- * - No compression: a flipped bit in a compressed block aborts the process.
- * - LevelDB maps whole tables into memory without a limit: its block cache is not used for mapped,
- *   uncompressed tables, and resident memory grows to `maxOpenFiles * maxFileSize`. That product is
- *   set to the budget: with 1 M records (190 MB) read at random and scanned, 64 MB stay resident
- *   against 175 MB with LevelDB's defaults, at some 40 us a read against 10.
- * - LevelDB closes a full log without syncing it. A synced batch in the next log would then be
- *   durable while unsynced ones before it are not; `batch` syncs the older logs itself.
- * - A synchronous read takes 3 us while the data is in memory, an asynchronous one three times
- *   that; but on a cold disk a synchronous read stops the whole node. So the mean time of reads
- *   decides which kind is used.
+ * - Compression is off because a flipped bit in a compressed block aborts the process.
+ * - LevelDB memory-maps whole tables and bypasses its block cache for uncompressed ones, so
+ *   resident memory grows to `maxOpenFiles * maxFileSize`. That product is set to the memory
+ *   budget. With random reads and scans of 1 M records (190 MB), 64 MB stay resident instead of
+ *   175 MB with the defaults, and a read takes about 40 us instead of 10.
+ * - LevelDB closes a full log without syncing it, so a synced batch in the next log could be
+ *   durable while earlier batches are not. `batch` therefore syncs the older logs itself.
+ * - A synchronous read of cached data takes 3 us, a third of an asynchronous read, but on a cold
+ *   disk it blocks the whole node. The average read latency determines which kind is used.
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
@@ -53,14 +52,17 @@ const levelOptions = {
   keyEncoding: 'buffer',
   valueEncoding: 'buffer',
   compression: false,
-  /** LevelDB's minimum for both: 64 tables (10 files are something else) of 1 MB are mapped. */
+  /**
+   * LevelDB's minimum for both settings. It maps 64 tables of 1 MB and reserves 10 files for other
+   * uses.
+   */
   maxOpenFiles: 74,
   maxFileSize: 1024 * 1024,
-  /** Only tables that could not be mapped use it. */
+  /** The block cache is used only for tables that could not be memory-mapped. */
   cacheSize: 1024 * 1024,
   /**
-   * Twice LevelDB's default. More writes of the same keys are merged in it, which saves a tenth of
-   * the CPU time of a write.
+   * Twice LevelDB's default. A larger memtable coalesces more writes to the same keys, which saves
+   * 10% of the CPU time per write.
    */
   writeBufferSize: 8 * 1024 * 1024,
 } as const;
@@ -68,18 +70,23 @@ const levelOptions = {
 /** If synchronous reads take longer than this on average, asynchronous ones are cheaper. */
 const coldReadMs = 0.1;
 /**
- * The weight of the latest read in the mean, and the most it counts for, so that a single pause
- * changes nothing.
+ * Weight of each sample in the moving average of read latency. Samples are capped so that a single
+ * stall does not switch the read mode.
  */
 const readWeight = 1 / 16;
 const readMsMax = 0.5;
-/** While reads are cold, every so many one is made synchronously to see whether they still are. */
+/**
+ * While the disk is cold, one in this many reads is synchronous, to detect when it has warmed up.
+ */
 const readsPerProbe = 32;
-/** How much of the engine's log is read; the log of one opening is far smaller. */
+/** Maximum number of bytes read from LevelDB's LOG file. Opening the database logs far less. */
 const engineLogBytesMax = 1024 * 1024;
 /** LevelDB compacts level 1 until it is below this size. */
 const levelOneBytesMax = 10 * 1024 * 1024;
-/** Polls without progress until a checkpoint stops waiting: the compaction may have failed. */
+/**
+ * Number of polls without progress after which a checkpoint stops waiting, in case the compaction
+ * has failed.
+ */
 const checkpointPollsMax = 200;
 const checkpointPollMs = 5;
 
@@ -93,13 +100,16 @@ export class LevelStorage implements Engine {
   readonly #pace = new WritePace(() => this.#waitingTables());
   #level: Level | undefined;
   #checked = false;
-  /** Why the engine has not all that it had. */
+  /** Descriptions of the corruption that required a salvage, to be reported by `open`. */
   readonly #damage: string[] = [];
   #unsynced = false;
   #readMeanMs = 0;
   #readsSinceProbe = 0;
 
-  /** `salvages`: damaged files are opened with what can be read in them. */
+  /**
+   * With `salvages`, corrupt files are rebuilt from their readable contents instead of failing the
+   * open.
+   */
   constructor(
     directory: string,
     system: Pick<System, 'clock' | 'timers' | 'log' | 'hashes'>,
@@ -146,13 +156,15 @@ export class LevelStorage implements Engine {
     if (level !== undefined) await this.#noteLeft();
   }
 
-  /** Without the list the next opening knows less about the files, and opens them all the same. */
+  /** A failure is only logged: without the inventory, the next startup just skips that check. */
   async #noteLeft(): Promise<void> {
     try {
       await this.#left.note();
     } catch (error) {
       const { message } = storeError(error);
-      this.#system.log.warning('what the storage leaves could not be noted', { message });
+      this.#system.log.warning('could not write the storage file inventory at shutdown', {
+        message,
+      });
     }
   }
 
@@ -203,7 +215,7 @@ export class LevelStorage implements Engine {
     return Number(this.#level?.getProperty('leveldb.num-files-at-level0') ?? 0);
   }
 
-  /** Syncs the logs. Data that is in no log any more is in tables, which LevelDB has synced. */
+  /** Syncs LevelDB's logs. All other data is in tables, which LevelDB has already synced. */
   async sync(): Promise<void> {
     this.#open();
     try {
@@ -262,7 +274,7 @@ export class LevelStorage implements Engine {
     return name === undefined ? 0 : ((await files.size(name)) ?? 0);
   }
 
-  /** LevelDB writes its memory to a table before it compacts, even if the range is empty. */
+  /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
   async flush(): Promise<void> {
     await this.compact({ from: emptyKey, to: emptyKey });
   }
@@ -282,8 +294,8 @@ export class LevelStorage implements Engine {
   }
 
   /**
-   * Checks once per process: after a fence reads would wait for it, and the tables were read
-   * already.
+   * Validates LevelDB's files once per process. Repeating this when reopening after a write failure
+   * would only stall reads.
    */
   async #checkOnce(): Promise<void> {
     if (this.#checked) return;
@@ -295,12 +307,13 @@ export class LevelStorage implements Engine {
       await shortenManifest(engineFiles, this.#system.log, () => this.#assertUnlocked());
       await checkEngine(engineFiles, { wanted: !stoppedCleanly && diedUnread, stoppedCleanly });
     } catch (error) {
-      // While another process has the map open, its files change under the check.
+      // If another process has the database open, its files change during the check. Report the
+      // lock instead of corruption.
       await this.#assertUnlocked();
       const isDamage = error instanceof StoreError && error.code === 'cannot-open';
       if (!isDamage || !this.#salvages) throw error;
       const { detail = '' } = error;
-      this.#system.log.warning('the storage is damaged: what can be read is kept', { detail });
+      this.#system.log.warning('storage is damaged; salvaging the readable data', { detail });
       await salvage(engineFiles);
       this.#damage.push(detail);
       await checkEngine(engineFiles, { wanted: true, stoppedCleanly: false });
@@ -310,7 +323,10 @@ export class LevelStorage implements Engine {
     this.#checked = true;
   }
 
-  /** Another process may open the storage just now and do the same; the engine's lock decides. */
+  /**
+   * Creates the `unread` marker. Tolerates a race with another starting process, since LevelDB's
+   * lock admits only one of them.
+   */
   async #markUnread(): Promise<void> {
     try {
       await this.files.write(unreadName, emptyBytes, true);
@@ -319,7 +335,10 @@ export class LevelStorage implements Engine {
     }
   }
 
-  /** LevelDB looks at the lock before anything else, and is told to open nothing. */
+  /**
+   * Throws if another process holds the lock. LevelDB checks the lock first, and these options
+   * prevent it from actually opening the database.
+   */
   async #assertUnlocked(): Promise<void> {
     const level: Level = new ClassicLevel(this.#levelDirectory, {
       createIfMissing: false,
@@ -346,8 +365,8 @@ export class LevelStorage implements Engine {
   }
 
   /**
-   * A new map whose first write was not synced does not even open after a power cut: LevelDB syncs
-   * neither its manifest nor the directory when it creates them.
+   * Makes a new database durable. LevelDB syncs neither its manifest nor the directory on creation,
+   * so without a synced write the database would not open after a power failure.
    */
   async #settleCreation(level: Level): Promise<void> {
     await level.batch().put(emptyKey, toValue(emptyBytes)).del(emptyKey).write({ sync: true });
@@ -355,7 +374,7 @@ export class LevelStorage implements Engine {
     await syncDirectory(this.#levelDirectory);
   }
 
-  /** After a salvage, or one that was interrupted. */
+  /** Runs the full compaction that a salvage, completed or interrupted, has requested. */
   async #merge(level: Level): Promise<void> {
     const engineFiles = new DiskFiles(this.#levelDirectory);
     if ((await engineFiles.read(unmergedName)) === undefined) return;
@@ -378,8 +397,8 @@ async function totalBytes(files: DiskFiles, names: readonly string[]): Promise<n
 }
 
 /**
- * What a compaction has written until the disk was full. LevelDB removes it only once it is open,
- * which takes some room.
+ * Lists the tables that are not in the manifest, such as the output of a compaction that filled the
+ * disk. LevelDB deletes them only after opening, which itself needs space.
  */
 async function deadTables(engineFiles: DiskFiles): Promise<readonly string[]> {
   const manifest = await readManifest(engineFiles);

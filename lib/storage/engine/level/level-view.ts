@@ -7,19 +7,19 @@ import { storeError } from './disk-files.ts';
 export type Level = ClassicLevel<Buffer, Buffer>;
 type LevelSnapshot = ReturnType<Level['snapshot']>;
 
-/** Bytes that a cursor collects per call. */
+/** Approximate limit on the bytes that a cursor fetches per call. */
 const cursorBytesMax = 64 * 1024;
 /**
- * LevelDB's binding reserves memory for as many rows as it is asked for, and frees it only in a
- * full garbage collection: with a cursor for each small hash that came to a gigabyte. So a cursor
- * asks for few rows at first, and for more each time.
+ * The LevelDB binding allocates memory for every requested row and frees it only in a full garbage
+ * collection. With one cursor per small hash, that can reach a gigabyte. Cursors therefore start
+ * with a small page and grow it on each call.
  */
 const firstRowsMax = 16;
 const rowsGrowth = 4;
 
 /**
- * LevelDB's binding copies each value that is written and never frees the copy of an empty one,
- * which is what each row of an agenda has. So an empty row is a zero byte there; no other row is.
+ * The LevelDB binding leaks its copy of every empty value, and all cleanup index entries are empty.
+ * An empty row is therefore stored as a single zero byte, which is never a valid row otherwise.
  */
 const emptyValue = Buffer.of(0);
 
@@ -27,7 +27,7 @@ export function toValue(row: Buffer): Buffer {
   return row.length === 0 ? emptyValue : row;
 }
 
-/** Rows that are older may be empty in LevelDB, too. */
+/** Reverses `toLevelValue`. Older data may also contain values that really are empty. */
 export function toRow(value: Buffer): Buffer {
   return value.length === 1 && value[0] === 0 ? emptyBytes : value;
 }
@@ -45,7 +45,7 @@ export async function readLater(
   }
 }
 
-/** One moment of the map. */
+/** A point-in-time snapshot of LevelDB. */
 export class LevelView implements Snapshot {
   readonly #level: Level;
   readonly #snapshot: LevelSnapshot;

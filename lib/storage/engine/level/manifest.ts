@@ -1,11 +1,11 @@
 /**
- * LevelDB's MANIFEST, a log of edits to the set of live tables. A table that is not in the set was
- * never finished or is about to be deleted, and is never read.
+ * Parses and rewrites LevelDB's MANIFEST, a log of edits to the set of live tables. A table outside
+ * that set is unfinished or obsolete and is never read.
  *
- * LevelDB appends to it as long as it is open and keeps every table that ever was in memory when it
- * reads it again: 50 ms for each MB, until the memory does not suffice. Here only live tables are
- * kept, and `compacted` says the same in one edit, as LevelDB itself begins a new MANIFEST. Source:
- * LevelDB's db/version_edit.cc and db/version_set.cc.
+ * LevelDB appends to the MANIFEST for as long as it is open. On replay it holds every table ever
+ * listed in memory, which takes 50 ms per MB and can exhaust memory. This parser keeps only the
+ * live tables, and `compacted` encodes them as a single edit, as LevelDB does when it starts a new
+ * MANIFEST. Source: LevelDB's db/version_edit.cc and db/version_set.cc.
  */
 import { fromMapKey, mapKey } from '../../../base/bytes.ts';
 import { Damage, EngineReader, EngineWriter, tagBytes } from './engine-bytes.ts';
@@ -20,7 +20,7 @@ export interface LiveTable {
   readonly largest: Buffer;
 }
 
-/** The fields of an edit. */
+/** Field tags of a LevelDB VersionEdit. */
 export const tags = {
   comparator: 1,
   logNumber: 2,
@@ -32,12 +32,15 @@ export const tags = {
   previousLog: 9,
 } as const;
 
-/** Reads what an edit says behind its tag. */
+/** Reads the field that follows a tag and applies it to the state. */
 type Edit = (edit: EngineReader, state: EditedState) => void;
 
-/** Everything is kept as it stands in the edit, as text: a view would keep the whole file. */
+/**
+ * Fields stay encoded and are held as strings, because a buffer view would keep the whole file in
+ * memory.
+ */
 interface EditedState {
-  /** By the number of the table. */
+  /** Live tables by file number. */
   readonly tables: Map<number, string>;
   /** Where to compact next, by level. */
   readonly pointers: Map<number, string>;
@@ -68,7 +71,7 @@ const edits: Readonly<Record<number, Edit>> = {
       edit.textOf(() => edit.string()),
     );
   },
-  /** A table that moves to another level leaves and comes in one edit, in this order. */
+  /** Moving a table to another level deletes it and then adds it within one edit. */
   [tags.tableLeft]: (edit, { tables }) => {
     edit.varint();
     tables.delete(edit.varint());
@@ -91,25 +94,30 @@ export class Manifest {
   readonly #log = new EngineLogReader();
   readonly #state: EditedState = { tables: new Map(), pointers: new Map(), values: new Map() };
 
-  /** Takes the next piece of the file; all but the last consist of whole blocks. Throws Damage. */
+  /**
+   * Parses the next piece of the file. All pieces except the last must consist of whole blocks.
+   * Throws `LevelCorruptionError`.
+   */
   take(piece: Buffer): void {
     for (const record of this.#log.records(piece)) {
       const edit = new EngineReader(record);
       while (!edit.ended) {
         const apply = edits[edit.varint()];
-        if (apply === undefined) throw new Damage('an edit is unknown');
+        if (apply === undefined) throw new Damage('an edit has an unknown tag');
         apply(edit, this.#state);
       }
     }
   }
 
-  /** LevelDB takes no other. A power cut may leave an empty file. */
+  /**
+   * True if all fields that LevelDB requires are present. A power failure may leave an empty file.
+   */
   get isWhole(): boolean {
     const needed = [tags.logNumber, tags.nextFile, tags.lastSequence];
     return needed.every((tag) => this.#state.values.has(tag));
   }
 
-  /** The oldest log whose rows may be in no table. */
+  /** Number of the oldest log that may contain rows not yet flushed to a table. */
   get logNumber(): number {
     return new EngineReader(fromMapKey(this.#state.values.get(tags.logNumber) ?? '')).varint();
   }
@@ -129,7 +137,7 @@ export class Manifest {
     });
   }
 
-  /** A new table, or a new one under the number of another. */
+  /** Adds a table, replacing any table with the same number. */
   put({ level, number, bytes, smallest, largest }: LiveTable): void {
     const edit = new EngineWriter().varint(level).varint(number).varint(bytes);
     this.#state.tables.set(number, mapKey(edit.string(smallest).string(largest).bytes));
@@ -139,7 +147,7 @@ export class Manifest {
     this.#state.tables.delete(number);
   }
 
-  /** A file that says the same in one edit. */
+  /** The contents of an equivalent MANIFEST with a single edit. */
   get compacted(): Buffer {
     const { tables, pointers, values } = this.#state;
     const edit = new EngineWriter();

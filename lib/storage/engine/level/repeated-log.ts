@@ -1,8 +1,8 @@
 /**
- * Finds where a log of LevelDB repeats what it has said, as one that was copied behind itself does.
- * LevelDB would read it, and end the process at the first row that it has already.
+ * Detects duplicate records in a LevelDB log, for example after a faulty copy appended the file to
+ * itself. LevelDB would replay the log and abort the process at the first duplicate row.
  *
- * A record begins with the number of its first write (8 bytes) and how many there are (4 bytes).
+ * A record starts with its first sequence number (8 bytes) and its write count (4 bytes).
  */
 import { hasChecksum } from './engine-bytes.ts';
 import { beginsRecord, blockBytes, headerBytes, typeAt } from './engine-log.ts';
@@ -10,7 +10,7 @@ import { beginsRecord, blockBytes, headerBytes, typeAt } from './engine-log.ts';
 const countAt = headerBytes + 8;
 const leastBytes = countAt + 4;
 
-/** Where the repetition begins; undefined: there is none. */
+/** Returns the offset of the first duplicate record, or undefined if there is none. */
 export function repetitionIn(log: Buffer): number | undefined {
   let next = 0;
   for (let start = 0; start < log.length; start += blockBytes) {
@@ -24,7 +24,10 @@ export function repetitionIn(log: Buffer): number | undefined {
   return undefined;
 }
 
-/** As LevelDB does, leaves out what comes in a block behind a wrong checksum. */
+/**
+ * Yields the offsets of a block's valid fragments. Like LevelDB, skips the rest of the block after
+ * a bad checksum.
+ */
 function* soundParts(log: Buffer, start: number): Generator<number> {
   const blockEnd = Math.min(start + blockBytes, log.length);
   for (let at = start; at + headerBytes <= blockEnd; ) {

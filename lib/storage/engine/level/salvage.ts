@@ -1,14 +1,13 @@
 /**
- * Makes LevelDB's files fit to be opened again, with what can be read in them (`salvage yes`). Each
- * table that the engine must not open is replaced by one of its readable entries, and the MANIFEST
- * by one that says so. A log that repeats itself ends where it begins to. What is lost then is
- * found as after any other damage, by the checks of `store.ts`.
+ * Repairs a corrupt LevelDB directory so that it can be opened (`salvage yes`). Each unsafe table
+ * is rebuilt from its readable entries, and the MANIFEST is rewritten to match. A log with
+ * duplicate records is truncated at the first duplicate. The checks in `store.ts` then detect any
+ * lost data as usual.
  *
- * If no MANIFEST can be read, nothing tells which table of several has the newest value of a key.
- * The engine finds that out when it merges them, so they must be merged before anything is read:
- * until then there is the file `unmerged`.
+ * Without a readable MANIFEST, it is unknown which table has the newest value of a key. A full
+ * compaction resolves that and must run before any read. The file `unmerged` exists until it has.
  *
- * Whatever interrupts this, it can begin again.
+ * An interrupted salvage can safely be run again.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { SmallFiles } from '../storage.ts';
@@ -25,7 +24,7 @@ export const unmergedName = 'unmerged';
 const manifestPattern = /^MANIFEST-(\d+)$/;
 const tablePattern = /^(\d+)\.ldb$/;
 
-/** `files` are those of the engine's directory, which no process has open. */
+/** Repairs the LevelDB directory `files`. No process may have the database open. */
 export async function salvage(files: EngineFiles): Promise<void> {
   const names = await files.names();
   const logs = names.filter((name) => /^\d+\.log$/.test(name));
@@ -63,7 +62,7 @@ function numbersOf(names: readonly string[], pattern: RegExp): readonly number[]
   return names.flatMap((name) => pattern.exec(name)?.slice(1).map(Number) ?? []);
 }
 
-/** undefined: it is damaged, or older than the tables that are there. */
+/** Returns undefined if the manifest is corrupt or refers to tables that no longer exist. */
 async function readManifest(
   files: EngineFiles,
   name: string,
@@ -81,10 +80,13 @@ async function readManifest(
   return manifest.isWhole && isCurrent ? manifest : undefined;
 }
 
-/** On level 0 tables may overlap. */
+/** Tables of unknown level go to level 0, where key ranges may overlap. */
 const unknownTable = { level: 0, bytes: 0, smallest: emptyBytes, largest: emptyBytes };
 
-/** Returns the number of the newest write among the entries, if the table had to be replaced. */
+/**
+ * Rebuilds the table if it is corrupt. Returns its highest sequence number, or 0 if it was not
+ * rebuilt.
+ */
 async function renew(files: EngineFiles, manifest: Manifest, table: LiveTable): Promise<number> {
   const name = `${String(table.number).padStart(6, '0')}.ldb`;
   const file = (await files.read(name)) ?? emptyBytes;
@@ -120,7 +122,10 @@ function writeOf(key: Buffer): number {
   return Number(key.readBigUInt64LE(key.length - tagBytes) >> 8n);
 }
 
-/** All logs that are there count. */
+/**
+ * Encodes the base fields of a rebuilt MANIFEST. Log number 0 makes LevelDB replay every existing
+ * log.
+ */
 function beginning(nextFile: number, lastWrite: number): Buffer {
   return new EngineWriter()
     .varint(tags.comparator)

@@ -1,8 +1,8 @@
 /**
- * Reads what can be read in a damaged table of LevelDB, and writes a table. The index is not asked:
- * it may be gone. Blocks lie one behind the other, and each ends in the offsets of its restarts;
- * where one is damaged so that its end is unknown, the search goes on with the next one that has
- * its checksum. The format is described in `table-check.ts`.
+ * Recovers the readable entries of a corrupt LevelDB table and encodes a new table. The index may
+ * be lost, so blocks are scanned sequentially; each ends with its restart offsets. If corruption
+ * hides the end of a block, the scan resumes at the next block with a valid checksum.
+ * `table-check.ts` describes the format.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import {
@@ -18,16 +18,16 @@ import { type Entry, footerBytes, kindMax, magic, trailerBytes, wordBytes } from
 
 interface Block {
   readonly entries: readonly Entry[];
-  /** Where the next block begins; undefined: that is lost. */
+  /** Offset of the next block, or undefined if the end of this block could not be found. */
   readonly end: number | undefined;
   readonly isWhole: boolean;
 }
 
-/** Keys of an index have it where no entry does. */
+/** LevelDB's maximum sequence number. It appears in index keys but never in data entries. */
 const numberMax = 2n ** 56n - 1n;
 const entriesPerBlock = 16;
 
-/** The entries that can be read, in their order, each once. */
+/** Returns the table's readable entries, sorted and deduplicated. */
 export function readableEntries(file: Buffer): readonly Entry[] {
   const found: Entry[] = [];
   let isLost = false;
@@ -41,7 +41,7 @@ export function readableEntries(file: Buffer): readonly Entry[] {
   return found.filter(({ key }, at) => at === 0 || !found[at - 1]?.key.equals(key));
 }
 
-/** An index and the like are blocks as well. */
+/** Distinguishes data entries from entries of index and meta blocks, which have the same layout. */
 function isData({ key }: Entry): boolean {
   const tag = key.readBigUInt64LE(key.length - tagBytes);
   return (tag & 255n) <= kindMax && tag >> 8n < numberMax;
@@ -56,7 +56,8 @@ function blockFrom(file: Buffer, start: number): Block {
       const entriesEnd = start + reader.at;
       const shared = reader.varint();
       const restBytes = reader.varint();
-      // No key is that of the entry before it: this is the first restart, which is 0.
+      // Consecutive keys always differ, so a zero here must be the first restart offset: the
+      // entries have ended.
       if (restBytes === 0) return { entries, ...endOf(file, start, entriesEnd) };
       const valueBytes = reader.varint();
       if (shared > key.length || shared + restBytes < tagBytes) break;
@@ -69,7 +70,10 @@ function blockFrom(file: Buffer, start: number): Block {
   return { entries, end: undefined, isWhole: false };
 }
 
-/** Behind the entries stand their restarts, how many there are, and the trailer. */
+/**
+ * Finds the end of a block by parsing the restart offsets, restart count and trailer that follow
+ * its entries.
+ */
 function endOf(file: Buffer, start: number, entriesEnd: number): Omit<Block, 'entries'> {
   let at = entriesEnd;
   let last = -1;
@@ -85,11 +89,11 @@ function endOf(file: Buffer, start: number, entriesEnd: number): Omit<Block, 'en
   return { end: undefined, isWhole: false };
 }
 
-/** A table of entries that are in order. */
+/** Encodes sorted entries as a LevelDB table. */
 export function tableOf(entries: readonly Entry[]): Buffer {
   const parts: Buffer[] = [];
   let at = 0;
-  /** Returns the handle of the block. */
+  /** Appends a block and returns its encoded handle (offset and size). */
   const add = (block: Buffer): Buffer => {
     const handle = new EngineWriter().varint(at).varint(block.length - trailerBytes).bytes;
     parts.push(block);
@@ -107,7 +111,7 @@ export function tableOf(entries: readonly Entry[]): Buffer {
   return Buffer.concat([...parts, footer]);
 }
 
-/** Every entry is a restart: it shares nothing with the one before it. */
+/** Encodes a block without prefix compression: every entry is a restart point. */
 function blockOf(entries: readonly Entry[]): Buffer {
   const parts: Buffer[] = [];
   const restarts: number[] = [];

@@ -1,11 +1,11 @@
 /**
- * Shortens a MANIFEST that has grown for months (manifest.ts) before LevelDB reads it: that would
- * take minutes with 300 MB and never come to an end with 2 GB. The storage is opened again long
- * before that (renewed-engine.ts), but an older version may have left such a file.
+ * Compacts an oversized MANIFEST (manifest.ts) before LevelDB reads it. LevelDB takes minutes to
+ * replay 300 MB and never finishes 2 GB. Periodic reopening keeps the file far smaller
+ * (renewed-engine.ts), but an older release may have let it grow for months.
  *
- * Two processes that start at the same moment do no harm. Each opening of LevelDB writes a MANIFEST
- * of its own. So once the map was seen unlocked, the file that CURRENT named before has ended, and
- * it says the same after it was replaced.
+ * This is safe if two processes start at once. LevelDB writes a new MANIFEST whenever it opens, so
+ * once the database has been seen unlocked, the file that CURRENT named earlier is final, and its
+ * replacement is equivalent.
  */
 import { StoreError } from '../../../base/errors.ts';
 import type { Log } from '../../../base/runtime/ports.ts';
@@ -13,12 +13,13 @@ import type { DiskFiles } from './disk-files.ts';
 import { manifestName, refusing } from './engine-check.ts';
 import { Manifest } from './manifest.ts';
 
-/** LevelDB reads a smaller one within a second. */
+/** LevelDB replays a MANIFEST up to this size within a second. */
 const largeBytes = 16 * 1024 * 1024;
 const pieceBytes = 1024 * 1024;
 
 /**
- * `files`: those of the engine's directory. `assertUnlocked` throws if a process has the map open.
+ * `files` is the LevelDB directory. `assertUnlocked` must throw if another process has the database
+ * open.
  */
 export async function shortenManifest(
   files: DiskFiles,
@@ -30,7 +31,7 @@ export async function shortenManifest(
   if (name === undefined || sizeBytes <= largeBytes) return;
   await assertUnlocked();
   const megabytes = Math.round(sizeBytes / 1e6);
-  log.warning('the MANIFEST of the storage is large: reading it takes a while', { megabytes });
+  log.warning('the LevelDB MANIFEST is large; reading it may take a while', { megabytes });
   const manifest = new Manifest();
   for await (const piece of files.pieces(name, pieceBytes)) {
     refusing(name, () => manifest.take(piece));

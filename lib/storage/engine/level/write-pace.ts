@@ -1,15 +1,18 @@
 /**
- * Slows writers down so that the engine can keep up with compaction. LevelDB itself does nothing
- * until there are twelve tables in its level 0, and then stops all writes until these are merged:
- * for a second or two, if values of 1 KB come in at full speed. Here each batch waits a little, and
- * longer the more tables there are, so that such stops are rare.
+ * Throttles writes so that compaction can keep up. On its own, LevelDB waits until level 0 has
+ * twelve tables and then stalls all writes until they are compacted, which takes a second or two
+ * under a full load of 1 KB values. To make such stalls rare, each batch is delayed slightly, and
+ * longer as level 0 grows.
  */
 
-/** The engine begins to merge at four. */
+/** Writes are not throttled up to this many level-0 tables. LevelDB starts compacting at four. */
 const tablesAtRest = 3;
-/** The pause for each megabyte, times the square of the number of tables above that. */
+/**
+ * Delay per megabyte written. It is multiplied by the square of the number of excess level-0
+ * tables.
+ */
 const pauseMs = 1;
-/** The tables are counted again after so many bytes; one more comes with eight megabytes. */
+/** Bytes written between checks of the table count. A new table appears every 8 MB. */
 const stepBytes = 256 * 1024;
 
 export class WritePace {
@@ -17,7 +20,7 @@ export class WritePace {
   #bytes = 0;
   #owedMs = 0;
 
-  /** `tables`: counts the tables in level 0. */
+  /** `tables` returns the number of tables in level 0. */
   constructor(tables: () => number) {
     this.#tables = tables;
   }
@@ -30,7 +33,10 @@ export class WritePace {
     this.#bytes = 0;
   }
 
-  /** Milliseconds for which the next batch has to wait, asked for once; below one it can wait. */
+  /**
+   * Returns and resets the delay for the next batch, in milliseconds. Delays below 1 ms are carried
+   * over.
+   */
   takePause(): number {
     if (this.#owedMs < 1) return 0;
     const owedMs = this.#owedMs;

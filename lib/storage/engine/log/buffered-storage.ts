@@ -1,14 +1,13 @@
 /**
- * An engine behind a commit log and an object buffer (Dynamo, section 6.1). A batch is written once
- * it is in the log: one append, whatever the engine is busy with. Its rows are read from the buffer
- * until they have moved to the engine (mover.ts), in larger batches, in which a row that was
- * written again and again appears once. So clients seldom wait for the engine, and it has less to
- * do.
+ * Puts a commit log and an object buffer in front of a storage engine (Dynamo, section 6.1). A
+ * batch commits with a single log append, however busy the engine is. Its rows are served from the
+ * buffer until they are flushed to the engine (mover.ts) in larger batches that coalesce repeated
+ * writes to a key. Clients therefore rarely wait for the engine, and the engine does less work.
  *
- * The buffer has no order, but lists the records of each slot, and what is due at each time. So a
- * cursor over these takes them from both (overlaid-cursor.ts), and a key that soon expires has
- * often gone before it would have moved. Any other cursor, and a snapshot, waits until everything
- * written before it has moved to the engine, and reads the engine.
+ * The buffer is unordered, but it indexes records by slot and cleanup index entries by time.
+ * Cursors over those ranges merge the buffer with the engine (overlaid-cursor.ts), so a short-lived
+ * key is often gone before it would be flushed. Snapshots and all other cursors wait for earlier
+ * writes to be flushed and then read the engine.
  */
 import { borrowedBytesMax, own } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -35,33 +34,34 @@ import { RenewedEngine } from './renewed-engine.ts';
 import { type Series, seriesOf } from './row-lists.ts';
 
 const defaultBufferBytes = 32 * 1024 * 1024;
-/** Shares of the buffer: moving begins above the first, and ends below the second. */
+/**
+ * Flushing starts when buffer usage exceeds the high-water fraction and stops at the low-water
+ * fraction.
+ */
 const fullShare = 7 / 8;
 const restShare = 13 / 16;
-/** The share of the buffer that moves in one batch of the engine. */
+/** Fraction of the buffer that is flushed in one engine batch. */
 const chunkShare = 1 / 64;
-/**
- * The size of a log file as a share of the buffer; the space of a smaller one is given back sooner.
- */
+/** Log segment size as a fraction of the buffer. Smaller segments free their disk space sooner. */
 const fileShare = 1 / 8;
-/** If less than this share is written in a second, all of it is moved then. */
+/** The whole buffer is flushed if less than `idleShare` of it is written within `idleMs`. */
 const quietMs = 1000;
 const quietShare = 1 / 64;
-/** An opening of the engine takes some 30 ms for each MB of history. */
+/** Opening the engine takes about 30 ms per MB of MANIFEST. */
 const defaultHistoryBytesMax = 1024 * 1024;
 const defaultLookEveryMs = 60_000;
 const renewalRoomBytes = 64 * 1024 * 1024;
 
 export interface BufferedStorageOptions {
-  /** A power of two. */
+  /** Must be a power of two. */
   readonly bufferBytes?: number;
-  /** When the engine is opened again (renewed-engine.ts). */
+  /** These options control when the engine is reopened (renewed-engine.ts). */
   readonly historyBytesMax?: number;
   readonly lookEveryMs?: number;
   readonly renewalRoomBytes?: number;
 }
 
-/** The state of one opening. */
+/** State that exists only while storage is open. */
 interface Opening {
   readonly buffer: ObjectBuffer;
   readonly log: CommitLog;
@@ -100,7 +100,10 @@ export class BufferedStorage implements Storage {
     this.#bufferBytes = bufferBytes;
   }
 
-  /** For reads, everything stays in the buffer and the log: moving it takes room on the disk. */
+  /**
+   * When opened for reads, replayed rows stay in the buffer and log, because flushing them needs
+   * disk space.
+   */
   async open(onFailure: OnFailure = nothing, purpose: Purpose = 'writes'): Promise<OpenNotes> {
     const { created, dropped } = await this.#engine.open((error) => {
       this.#opening?.mover.fail(error);
@@ -110,7 +113,7 @@ export class BufferedStorage implements Storage {
       const log = new CommitLog(this.files, crc32, this.#bufferBytes * fileShare);
       const frame = await readMovedFrame(this.#engine, crc32);
       const left = await log.readLeft(frame, dropped.length > 0);
-      // If the map is gone, its log is useless.
+      // If the database had to be created, any existing commit log is useless.
       const frames = created ? [] : left.frames;
       const mayMove = purpose === 'writes';
       const buffer = new ObjectBuffer(
@@ -121,7 +124,7 @@ export class BufferedStorage implements Storage {
         crc32,
         frame,
         chunkBytes: this.#bufferBytes * chunkShare,
-        // A batch under way fails by itself.
+        // If a batch is in flight, that batch reports the failure.
         onFailure: (error) => {
           if (this.#opening !== undefined && !this.#isWriting) onFailure(error);
         },
@@ -192,7 +195,7 @@ export class BufferedStorage implements Storage {
     return new OverlaidCursor(range, (rest) => this.#stretch(rest));
   }
 
-  /** Reads the whole buffer beside the engine. */
+  /** Returns a cursor that merges the engine's rows with a full scan of the buffer. */
   #overlaidCursor(range: Range): Cursor {
     const { buffer } = this.#open();
     return new OverlaidCursor(range, () => {
@@ -201,8 +204,8 @@ export class BufferedStorage implements Storage {
   }
 
   /**
-   * Reads the engine once it has everything that was written before. If nothing moves any more,
-   * nothing is written either, so that the buffer can be read beside it.
+   * Returns a cursor that reads the engine once all earlier writes are flushed. If flushing has
+   * failed, writes have stopped too, so the cursor merges in the buffer instead.
    */
   #movedCursor(range: Range): Cursor {
     const { mover } = this.#open();
@@ -264,7 +267,8 @@ export class BufferedStorage implements Storage {
     const { buffer, log, mover } = this.#open();
     mover.assertWell();
     if (buffer.isTooLong(changes)) {
-      // Compaction comes after everything written so far. The log must not tell it once more.
+      // An oversized batch goes straight to the engine. Flush earlier writes and drop the log
+      // first, so that recovery cannot replay them over this batch.
       await mover.reached();
       await this.#engine.sync();
       await log.forgetAll();
@@ -294,13 +298,16 @@ export class BufferedStorage implements Storage {
     });
   }
 
-  /** If anything is missing, the whole storage is opened again and checked. */
+  /**
+   * Throws if the engine lost data while reopening, which forces the whole store to be reopened and
+   * verified.
+   */
   async #checkRenewed(engine: Engine, { created, dropped }: OpenNotes): Promise<void> {
     const frame = await readMovedFrame(engine, this.#system.hashes.crc32);
     const expected = this.#opening?.mover.frame ?? frame;
     if (created || dropped.length > 0 || frame !== expected) {
       const what = `${frame} of ${expected} batches; ${dropped.join('; ')}`;
-      throw new StoreError('io', `the engine lost data when it was opened again: ${what}`);
+      throw new StoreError('io', `the storage engine lost data while reopening: ${what}`);
     }
   }
 
@@ -310,7 +317,7 @@ export class BufferedStorage implements Storage {
   }
 }
 
-/** Reads what an earlier process has left in the log, and moves it if there is too much. */
+/** Replays recovered log frames into the buffer, flushing whenever it fills up. */
 async function restore(
   frames: readonly Buffer[],
   buffer: ObjectBuffer,
@@ -322,7 +329,7 @@ async function restore(
   }
 }
 
-/** The size of a buffer that takes all these frames; at least `leastBytes`. */
+/** Returns a buffer size of at least `minBytes` that can hold all the frames. */
 function bytesFor(frames: readonly Buffer[], leastBytes: number): number {
   const sum = frames.reduce((bytes, frame) => bytes + frame.length, 0);
   let size = leastBytes;

@@ -1,13 +1,14 @@
 /**
- * The commit log: batches that the engine may not have on the disk yet, as frames (frame.ts) in
- * files `commit-log-<n>`. A file is removed once the engine has all of it on the disk.
+ * The commit log holds batches that may not be durable in the engine yet, as frames (frame.ts) in
+ * segment files named `commit-log-<n>`. A segment is deleted once the engine has synced all its
+ * batches.
  *
- *   file = 'redynamo log' | format (1) | 0 | number of its first frame u48 | crc32 u32 | frames
+ *   file = 'redynamo log' | format (1) | 0 | first frame number u48 | crc32 u32 | frames
  *
- * If frames are missing after the last synced one, a power cut has torn the tail: neither these nor
- * later frames were acknowledged as durable, so all are dropped, and counted as far as later ones
- * show them. If a frame is missing before that, the log is damaged: this is reported, and later
- * frames count.
+ * A gap after the last synced frame is a torn tail from a power failure. Nothing from the gap
+ * onward was acknowledged as durable, so recovery drops it all and uses the later frames only to
+ * count the loss. A gap before that point is corruption: recovery reports it and still applies the
+ * later frames.
  */
 import { emptyBytes, readU48, writeU48 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -22,32 +23,35 @@ const headCrcAt = 20;
 const headBytes = 24;
 const namePattern = /^commit-log-(\d+)$/;
 
-/** A file that this process writes or has written. */
+/** A log segment created by this process. */
 interface Segment {
   readonly name: string;
   readonly file: LogFile;
   bytes: number;
-  /** No more frames are appended to it. */
+  /** True once the segment accepts no more frames. */
   isComplete: boolean;
-  /** The number of its newest frame, and of the newest one on the disk. */
+  /** Numbers of the last frame appended to this segment and the last frame synced. */
   last: number;
   synced: number;
 }
 
-/** A file that an earlier process has left. */
+/** A log segment found on disk during recovery. */
 interface LeftFile {
   readonly name: string;
-  /** Number of its first frame; undefined: its head is damaged. */
+  /** Number of the first frame, or undefined if the segment header is corrupt. */
   readonly first: number | undefined;
   readonly frames: readonly Buffer[];
 }
 
 export interface LeftFrames {
-  /** Oldest first. */
+  /** The frames to replay, oldest first. */
   readonly frames: readonly Buffer[];
   /** Descriptions of synced frames that are missing. */
   readonly problems: readonly string[];
-  /** How many batches the torn tail has had at least: each was written before the next began. */
+  /**
+   * Lower bound on the batches lost in a torn tail. A surviving frame proves that all earlier
+   * frames had been written.
+   */
   readonly tornOff: number;
 }
 
@@ -61,7 +65,7 @@ export class CommitLog {
   #last = 0;
   #synced = 0;
 
-  /** `fileBytes`: above it a new file begins. */
+  /** A new segment starts when the current one reaches `fileBytes`. */
   constructor(files: SmallFiles, crc32: Crc32, fileBytes: number) {
     this.#files = files;
     this.#crc32 = crc32;
@@ -73,8 +77,8 @@ export class CommitLog {
   }
 
   /**
-   * Reads the frames after number `moved`, and those before it too if the engine `lacks` some of
-   * them. Append nothing until `removeLeft` has returned.
+   * Reads the frames after number `flushed`, plus the earlier ones if `engineLostData` is set. Do
+   * not append until `removeRecovered` has returned.
    */
   async readLeft(moved: number, lacks: boolean): Promise<LeftFrames> {
     const names = (await this.#files.names()).filter((name) => namePattern.test(name));
@@ -90,8 +94,8 @@ export class CommitLog {
   }
 
   /**
-   * Removes the files that were read: the engine has their valid frames, up to number `moved`, on
-   * the disk.
+   * Deletes the recovered segments. The engine must have synced their valid frames, up to number
+   * `flushed`.
    */
   async removeLeft(moved: number): Promise<void> {
     for (const name of this.#left) await this.#files.remove(name);
@@ -100,7 +104,7 @@ export class CommitLog {
     this.#synced = moved;
   }
 
-  /** Seals the frame and hands it to the operating system. */
+  /** Numbers and checksums the frame, then writes it without syncing. */
   async append(frame: Buffer): Promise<void> {
     const number = this.#last + 1;
     sealFrame(frame, number, this.#synced, this.#crc32);
@@ -125,7 +129,7 @@ export class CommitLog {
     const last = this.#last;
     for (const segment of [...this.#segments]) {
       const newest = segment.last;
-      // The frames of a file that was removed meanwhile are in the engine.
+      // Skip segments that were deleted in the meantime: their frames are already in the engine.
       if (segment.synced >= newest || !this.#segments.includes(segment)) continue;
       await segment.file.sync();
       segment.synced = Math.max(segment.synced, newest);
@@ -133,7 +137,7 @@ export class CommitLog {
     this.#synced = Math.max(this.#synced, last);
   }
 
-  /** Whether a file could go if the engine had all frames up to this one on the disk. */
+  /** True if a segment could be deleted once the engine has synced all frames up to `number`. */
   mayForget(number: number): boolean {
     const oldest = this.#segments[0];
     return oldest?.isComplete === true && oldest.last <= number;
@@ -204,8 +208,8 @@ function numberOf(name: string): number {
 }
 
 /**
- * Those that lead to this number without a gap. Written again they change nothing but what is
- * missing: the newest row of each key comes last.
+ * Returns the contiguous run of frames that ends at `last`. Replaying them only restores missing
+ * rows, because the newest row of each key is applied last.
  */
 function framesUpTo(last: number, files: readonly LeftFile[]): readonly Buffer[] {
   const frames: Buffer[] = [];
@@ -222,8 +226,8 @@ function withoutTornTail(files: readonly LeftFile[], moved: number): LeftFrames 
   const synced = all.reduce((newest, frame) => Math.max(newest, frameSynced(frame)), 0);
   const frames: Buffer[] = [];
   const problems: string[] = [];
-  // Files are removed once the engine has them, so the first one may begin at any number up to the
-  // next.
+  // Flushed segments are deleted, so the oldest remaining one may start at any frame up to the
+  // first unflushed frame.
   let tornOff = 0;
   let next = Math.min(files[0]?.first ?? moved + 1, moved + 1);
   for (const frame of all) {
@@ -234,7 +238,7 @@ function withoutTornTail(files: readonly LeftFile[], moved: number): LeftFrames 
         tornOff = frameNumber(all.at(-1) ?? frame) - firstMissing;
         break;
       }
-      problems.push(`the commit log lacks ${number - next} of its batches`);
+      problems.push(`the commit log is missing ${number - next} batches`);
     }
     if (number > moved) frames.push(frame);
     next = number + 1;

@@ -1,13 +1,12 @@
 /**
- * The form in which a batch lies in the commit log, and in the object buffer until the engine has
- * it.
+ * A frame is the encoding of one batch in the commit log and the object buffer.
  *
- *   frame = length u32 | crc32 of all behind it u32 | number u48 | synced u48 | 4 bytes 0 | entries
+ *   frame = length u32 | crc32 of the rest u32 | number u48 | synced u48 | 4 bytes 0 | entries
  *   entry = row length u32 (2^32 - 1: deleted) | key length u32 | hash u32 | 8 bytes | key | row
  *
- * Lengths and hashes are little-endian. Frames and entries begin at multiples of 8 bytes. Frames
- * are numbered without a gap, over all openings; *synced* is the last one that was on the disk when
- * this one was written. The last 8 bytes of an entry's head are 0 in the log: the buffer uses them.
+ * Lengths and hashes are little-endian. Frames and entries are 8-byte aligned. Frame numbers are
+ * consecutive, even across restarts; *synced* is the last frame that was durable when this one was
+ * written. The last 8 bytes of an entry header are zero in the log and are reserved for the buffer.
  */
 import { readU48, view, writeU48 } from '../../../base/bytes.ts';
 import type { Crc32 } from '../row.ts';
@@ -50,8 +49,8 @@ export function frameSynced(frame: Buffer): number {
 }
 
 /**
- * The frames whose checksum holds. Stops at a damaged length, because the next frame cannot be
- * found.
+ * Returns the frames with valid checksums. Stops at a corrupt length, because the next frame cannot
+ * be located.
  */
 export function soundFrames(bytes: Buffer, start: number, crc32: Crc32): Buffer[] {
   const frames: Buffer[] = [];

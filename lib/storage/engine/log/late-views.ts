@@ -1,4 +1,7 @@
-/** Cursors and snapshots of a map that can be read only in a moment. */
+/**
+ * Wraps a promised cursor or snapshot so that it can be returned synchronously. Each call waits for
+ * the promise.
+ */
 import type { Cursor, Snapshot } from '../storage.ts';
 
 export function lateCursor(cursor: PromiseLike<Cursor>): Cursor {

@@ -1,10 +1,9 @@
 /**
- * Moves rows from the object buffer to the engine (the writer thread of Dynamo, section 6.1), in
- * batches that also store up to which frame the engine is complete; after a crash the log is read
- * from there on. A row is left out if a newer row of the key is on the disk in the log. A file of
- * the log is removed once the engine has its content on the disk. So a crash or a power cut always
- * leaves a consistent state: if a batch is there, all earlier ones are, in the engine or in the
- * log.
+ * Flushes rows from the object buffer to the engine (Dynamo's writer thread, section 6.1). Each
+ * engine batch also stores the last frame number it covers, where log replay resumes after a crash.
+ * A row is skipped if a newer row for its key is already synced in the log, and a log segment is
+ * deleted only after the engine has synced its contents. A crash or power failure therefore leaves
+ * a consistent prefix: if a batch survives, so do all earlier ones, in the engine or the log.
  */
 import { readU48, writeU48 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -17,13 +16,13 @@ import type { ObjectBuffer } from './object-buffer.ts';
 
 const movedKey = metaKey('moved-frame');
 
-/** A caller that waits until the engine has reached this position. */
+/** A caller waiting for the buffer to be flushed up to `position`. */
 interface Waiter {
   readonly position: number;
   readonly reached: Deferred<void>;
 }
 
-/** The number of the last frame that the engine has; 0: none. */
+/** Returns the number of the last frame flushed to the engine, or 0 if none. */
 export async function readMovedFrame(engine: Storage, crc32: Crc32): Promise<number> {
   const row = await engine.get(movedKey);
   return row !== undefined && isSound(movedKey, row, crc32) ? readU48(row, bodyStart) : 0;
@@ -31,9 +30,9 @@ export async function readMovedFrame(engine: Storage, crc32: Crc32): Promise<num
 
 export interface MoverOptions {
   readonly crc32: Crc32;
-  /** Number of the last frame that the engine has. */
+  /** Number of the last frame flushed to the engine. */
   readonly frame: number;
-  /** How many bytes of frames move in one batch of the engine. */
+  /** Bytes of frames to flush in one engine batch. */
   readonly chunkBytes: number;
   readonly onFailure: OnFailure;
 }
@@ -45,7 +44,7 @@ export class Mover {
   readonly #options: MoverOptions;
   #frame: number;
   #failure: StoreError | undefined;
-  /** Positions: up to where to move, and up to where the log is synced. */
+  /** Buffer positions: the flush target, and the end of the synced part of the log. */
   #goal = 0;
   #synced = 0;
   /** Ordered by position. */
@@ -62,17 +61,19 @@ export class Mover {
     this.#frame = options.frame;
   }
 
-  /** Number of the last frame that the engine has. */
+  /** Number of the last frame flushed to the engine. */
   get frame(): number {
     return this.#frame;
   }
 
-  /** Moves the oldest rows until at most so many bytes are left. */
+  /** Flushes the oldest rows until at most `bytes` remain in the buffer. */
   leave(bytes: number): void {
     this.#moveTo(this.#buffer.end - bytes);
   }
 
-  /** Settles in the turn in which everything now in the buffer has moved. */
+  /**
+   * Flushes everything currently in the buffer. Resolves in the tick in which the flush completes.
+   */
   reached(): Deferred<void> {
     const reached = new Deferred<void>();
     const position = this.#buffer.end;
@@ -85,20 +86,20 @@ export class Mover {
     return reached;
   }
 
-  /** Settles after the next batch has moved. */
+  /** Starts flushing, and resolves once the next engine batch has freed buffer space. */
   progress(): Deferred<void> {
     if (this.#failure === undefined) this.leave(0);
     return this.#room;
   }
 
-  /** Syncs everything that is in the buffer now. */
+  /** Syncs the commit log for everything currently in the buffer. */
   async sync(): Promise<void> {
     const { end } = this.#buffer;
     await this.#log.sync();
     this.#synced = Math.max(this.#synced, end);
   }
 
-  /** Settles once the complete log files whose frames have all moved are removed. */
+  /** Deletes the complete log segments whose frames have all been flushed. */
   async trimLog(): Promise<void> {
     await this.#forgetting;
     this.assertWell();
@@ -106,17 +107,16 @@ export class Mover {
     await this.#forgetting;
   }
 
-  /** The engine has failed: nothing moves any more. */
+  /** Reports an engine failure and stops flushing. */
   fail(error: StoreError): void {
     this.#failed(error);
   }
 
-  /** Throws if moving has failed. */
   assertWell(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Fails all waiters with `why`. Nothing moves any more once this has returned. */
+  /** Rejects all waiters with `reason` and waits for any flush in progress to finish. */
   async stop(why: StoreError): Promise<void> {
     this.#end(why);
     await this.#moving;
@@ -130,7 +130,7 @@ export class Mover {
     this.#moving = this.#move().then(
       () => {
         this.#moving = undefined;
-        // Move what was written in the last moment.
+        // The target may have advanced while the flush was finishing.
         this.#moveTo(0);
       },
       (error: unknown) => this.#failed(error),
@@ -138,7 +138,8 @@ export class Mover {
   }
 
   async #move(): Promise<void> {
-    // A sync allows more rows to be left out; it is skipped if a caller waits.
+    // Syncing first lets more overwritten rows be skipped, but is not worth delaying a waiting
+    // caller.
     if (this.#waiters.length === 0) await this.sync();
     while (this.#buffer.start < this.#goal && this.#failure === undefined) {
       const to = this.#waiters[0]?.position ?? this.#buffer.end;
@@ -165,7 +166,7 @@ export class Mover {
     }
   }
 
-  /** Removes files of the log that are no longer needed. */
+  /** Syncs the engine, then deletes the log segments that are no longer needed. */
   #forget(): void {
     const frame = this.#frame;
     if (this.#forgetting !== undefined || !this.#log.mayForget(frame)) return;
@@ -175,7 +176,7 @@ export class Mover {
       .then(
         () => {
           this.#forgetting = undefined;
-          // More frames may have moved during the sync.
+          // More frames may have been flushed during the sync.
           if (this.#failure === undefined) this.#forget();
         },
         (error: unknown) => this.#failed(error),

@@ -1,17 +1,17 @@
 /**
- * The rows that lie in the commit log and not yet in the engine (Dynamo, section 6.1: the object
- * buffer, from which a writer thread writes on). Frames (frame.ts) lie one behind the other in a
- * ring buffer; a length of 0 says that the next one begins at the start again.
+ * Holds the rows that are in the commit log but not yet in the engine (the object buffer of Dynamo,
+ * section 6.1). Frames (frame.ts) are stored consecutively in a ring buffer; a length of 0 marks
+ * the wraparound.
  *
- * The last 8 bytes of an entry's head point to two other entries, in units of 8 bytes and plus 1;
- * 0: none.
- *   successor    A newer row of the key. An entry that has one need not move to the engine: of a
- *                row that is written again and again that sees only what it has become.
- *   predecessor  Of a row that is in a list (row-lists.ts): the one that was written before it,
- *                whatever its key. So the records of a slot are found, and what is due at a time,
- *                though nothing in here is in order.
+ * The last 8 bytes of an entry header link to two other entries. A link is offset / 8 + 1, or 0 for
+ * none.
  *
- * Positions count all bytes that ever went in, so they only grow.
+ *   successor    A newer row for the same key. A superseded entry need not be flushed, so the
+ *                engine sees only the latest version of a frequently written row.
+ *   predecessor  The previous entry in the same list (row-lists.ts), whatever its key. The lists
+ *                find records by slot and cleanup entries by time in the unordered buffer.
+ *
+ * Positions count all bytes ever added, so they increase monotonically.
  */
 import { assert } from '../../../base/assert.ts';
 import { copyInto, own, view, viewOf } from '../../../base/bytes.ts';
@@ -32,21 +32,20 @@ import { listCount, listOf } from './row-lists.ts';
 const hashAt = 8;
 const successorAt = 12;
 const predecessorAt = 16;
-/** How many words an entry has up to the end of a typical key. */
+/** Number of 32-bit words from the start of an entry to the end of a typical key. */
 const keyWords = 11;
-/**
- * For how many entries of a frame memory is read ahead; frames seldom have more (write-batch.ts).
- */
+/** Maximum number of entries prefetched per frame. Frames rarely have more (write-batch.ts). */
 const aheadMax = 2048;
 
-/** The oldest frames, to be moved to the engine. */
+/** The oldest frames in the buffer, to be flushed to the engine as one batch. */
 export interface Chunk {
-  /** Views that are valid until `moved` is called. */
+  /** Views into the buffer, valid until `release` is called. */
   readonly changes: readonly RowChange[];
-  /** The position after the chunk. */
+  /** Buffer position just past the last frame. */
   readonly end: number;
   /**
-   * The number of its last frame; undefined if the chunk is only the gap at the end of the memory.
+   * Number of the last frame, or undefined if the batch covers only the padding before the
+   * wraparound.
    */
   readonly number: number | undefined;
 }
@@ -55,32 +54,29 @@ export class ObjectBuffer {
   readonly #size: number;
   readonly #secret: number;
   readonly #memory: ArrayBuffer;
-  /** The memory of the buffer. */
   readonly #bytes: Buffer;
   readonly #words: DataView;
-  /**
-   * The same memory as words in the processor's byte order, for reading ahead and comparing only.
-   */
+  /** The same memory as native-endian words, used only for prefetching and comparison. */
   readonly #aligned: Uint32Array;
   readonly #index = new PlaceIndex();
-  /** The hashes, then the places, that a frame is about to need. */
+  /** Scratch space for prefetching. Holds a frame's key hashes, then the matching entry offsets. */
   readonly #ahead = new Uint32Array(aheadMax);
-  /** Entries by the first byte of their key. */
+  /** Number of entries in each key family, indexed by the first key byte. */
   readonly #families = new Uint32Array(256);
-  /** The row of each list that was written last, encoded as in the head of an entry. */
+  /** Link to the newest entry of each list, encoded as in an entry header. */
   readonly #lists = new Uint32Array(listCount);
   #start = 0;
   #end = 0;
-  /** The position of the frame that was added and not published yet. */
+  /** Position of the frame that has been added but not yet published. */
   #added = { at: 0, end: 0 };
 
   /**
-   * `size`: a power of two, at most 2^32 bytes. `secret`: any number that clients cannot know
-   * (keys.ts).
+   * `size` must be a power of two, at most 2^32 bytes. `secret` seeds the key hash and must be
+   * unknown to clients (keys.ts).
    */
   constructor(size: number, secret: number) {
     this.#secret = secret;
-    assert(size % 8 === 0 && Math.log2(size) % 1 === 0, 'the size is a power of two');
+    assert(size % 8 === 0 && Math.log2(size) % 1 === 0, 'the buffer size must be a power of two');
     this.#size = size;
     this.#memory = new ArrayBuffer(size);
     this.#bytes = Buffer.from(this.#memory);
@@ -102,14 +98,15 @@ export class ObjectBuffer {
     return this.#end - this.#start;
   }
 
-  /** Whether the frame of these changes could never fit. */
+  /** True if the batch is too large to go through the buffer. */
   isTooLong(changes: readonly RowChange[]): boolean {
     return frameLength(changes) > this.#size / 4;
   }
 
   /**
-   * Adds the frame of a batch and returns it; the log fills in the head. Undefined if there is no
-   * room. Readers see it after `publish`; until then another `add` replaces it.
+   * Encodes a batch as a frame and returns it, or returns undefined if the buffer is full. The
+   * commit log fills in the header. The frame becomes visible on `publish`; until then another
+   * `add` overwrites it.
    */
   add(changes: readonly RowChange[]): Buffer | undefined {
     const length = frameLength(changes);
@@ -121,13 +118,13 @@ export class ObjectBuffer {
     return view(this.#bytes, at, at + length);
   }
 
-  /** Adds a frame that was read from the log; false if there is no room. */
+  /** Adds a frame recovered from the log. Returns false if the buffer is full. */
   restore(frame: Buffer): boolean {
     const at = this.#reserve(frame.length);
     if (at < 0) return false;
     copyInto(this.#bytes, at, frame);
     const end = at + frame.length;
-    // The process that wrote it had another secret.
+    // Rehash the keys, because the process that wrote the frame used a different secret.
     for (let entry = at + frameHeadBytes; entry < end; entry = this.#behind(entry)) {
       const { key } = this.#changeAt(entry);
       this.#words.setUint32(entry + hashAt, hashOfRowKey(key, this.#secret), true);
@@ -135,7 +132,7 @@ export class ObjectBuffer {
     return true;
   }
 
-  /** The added frame is in the log: readers see its rows from now on. */
+  /** Makes the last added frame visible to readers. Call once the frame is in the commit log. */
   publish(): void {
     const { at, end } = this.#added;
     const frameEnd = at + this.#u32(at);
@@ -158,7 +155,7 @@ export class ObjectBuffer {
     this.#end = end;
   }
 
-  /** Reads memory ahead for these entries: their lists, and the older rows of their keys. */
+  /** Loads the list heads and previous rows for these entries into the CPU cache. */
   #prefetch(start: number, end: number): void {
     const ahead = this.#ahead;
     const lists = this.#lists;
@@ -180,7 +177,7 @@ export class ObjectBuffer {
     fetched(sum);
   }
 
-  /** The row, as a view; undefined if the key is not in the buffer. */
+  /** Returns a view of the row, or undefined if the key is not in the buffer. */
   get(key: Buffer): Buffer | 'deleted' | undefined {
     if (this.#index.count === 0) return undefined;
     const cell = this.#find(hashOfRowKey(key, this.#secret), key, 0, key.length);
@@ -206,8 +203,8 @@ export class ObjectBuffer {
   }
 
   /**
-   * Copies of the rows of a list that are in a range, ordered by key; undefined if more than `max`
-   * entries must be read for that.
+   * Returns copies of the list's rows within the range, sorted by key. Returns undefined if that
+   * would visit more than `max` entries.
    */
   listed(list: number, { from, to }: Range, max: number): readonly RowChange[] | undefined {
     const startAt = this.#start % this.#size;
@@ -218,7 +215,7 @@ export class ObjectBuffer {
       if (count === max) return undefined;
       const entry = (link - 1) * 8;
       const distance = (entry - startAt + this.#size) % this.#size;
-      // The predecessor has moved, and newer frames may have taken its memory.
+      // The predecessor has been flushed, and newer frames may have reused its memory.
       if (distance >= newer) break;
       newer = distance;
       link = this.#u32(entry + predecessorAt);
@@ -230,7 +227,7 @@ export class ObjectBuffer {
     return found.sort((a, b) => a.key.compare(b.key));
   }
 
-  /** Copies of all rows in a range, in its order; reads the whole buffer. */
+  /** Returns copies of all rows in the range, in iteration order. Scans the whole buffer. */
   rowsOf({ from, to, reverse = false }: Range): readonly RowChange[] {
     const found: RowChange[] = [];
     this.#eachFrame(this.#end, (at, frameEnd) => {
@@ -246,8 +243,8 @@ export class ObjectBuffer {
   }
 
   /**
-   * The oldest frames, about `bytes` long and not beyond `to`. Leaves out rows that have a
-   * successor before `synced`, which must not be beyond `to`.
+   * Returns about `bytes` of the oldest frames, stopping at position `to`. Omits rows that were
+   * overwritten before position `synced`, which must not exceed `to`.
    */
   next(to: number, synced: number, bytes: number): Chunk {
     const changes: RowChange[] = [];
@@ -266,7 +263,7 @@ export class ObjectBuffer {
     return { changes, end, number };
   }
 
-  /** The engine has everything before this position, so the buffer drops it. */
+  /** Drops everything before position `end` after it has been flushed to the engine. */
   moved(end: number): void {
     this.#eachFrame(end, (at, frameEnd) => {
       for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
@@ -281,7 +278,7 @@ export class ObjectBuffer {
     this.#start = end;
   }
 
-  /** Finds room for a frame; -1: there is none. */
+  /** Reserves space for a frame and returns its offset, or -1 if the buffer is full. */
   #reserve(length: number): number {
     let at = this.#end % this.#size;
     let end = this.#end + length;
@@ -298,8 +295,8 @@ export class ObjectBuffer {
   }
 
   /**
-   * Visits frames from the oldest on, as long as they begin before `to`. Returns the end of the
-   * last one.
+   * Visits the frames that start before position `to`, oldest first. Returns the end position of
+   * the last one.
    */
   #eachFrame(to: number, visit: (at: number, end: number) => void): number {
     let position = this.#start;
@@ -338,7 +335,7 @@ export class ObjectBuffer {
     return entry + entryLength(this.#u32(entry + 4), length === deletedLength ? 0 : length);
   }
 
-  /** The cell of the index for a key, which is `length` bytes of `source`. */
+  /** Returns the index cell for the key in `source` at `start`, or -1 if the key is absent. */
   #find(hash: number, source: Buffer, start: number, length: number): number {
     const index = this.#index;
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
@@ -357,7 +354,7 @@ export class ObjectBuffer {
     return true;
   }
 
-  /** Whether the key of the entry comes before this one. */
+  /** True if the entry's key sorts before `key`. */
   #isBelow(entry: number, key: Buffer): boolean {
     const bytes = this.#bytes;
     const start = entry + entryHeadBytes;

@@ -1,30 +1,32 @@
 /**
- * A cursor over the rows of an engine and of the object buffer in front of it. It works in
- * stretches for which the buffer holds some hundred rows. These are copied in the turn in which
- * the engine's cursor begins, so a stretch shows one moment, without waiting until anything has
- * moved.
+ * A cursor that merges the engine's rows with the object buffer. It advances in windows that cover
+ * a few hundred buffered rows each. Those rows are copied in the same tick in which the engine
+ * cursor is opened, so each window is a consistent view and need not wait for a flush.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { Cursor, Put, Range, RowChange } from '../storage.ts';
 import type { ObjectBuffer } from './object-buffer.ts';
 import type { Series } from './row-lists.ts';
 
-/** About how much one stretch copies. */
+/** Approximate limit on the bytes copied for one window. */
 const stretchBytes = 256 * 1024;
-/** The most rows of one list that are copied; more would take too long for one turn. */
+/**
+ * Maximum number of rows copied from one list. Copying more would block the event loop for too
+ * long.
+ */
 const listRowsMax = 2048;
 
 export interface Stretch {
   /** The engine's rows, up to `to`. */
   readonly cursor: Cursor;
-  /** The rows of the buffer, which replace those of the engine; ordered by key. */
+  /** Buffered rows, sorted by key. They take precedence over the engine's rows. */
   readonly rows: readonly RowChange[];
   readonly to: Buffer;
 }
 
 /**
- * Makes the first stretch of a range; undefined if a list has more rows than can be copied in a
- * turn.
+ * Copies the buffered rows for the first window of a range. Returns undefined if its first list is
+ * too long to copy in one tick.
  */
 export function beginningOf(
   range: Range,
@@ -52,12 +54,15 @@ export class OverlaidCursor implements Cursor {
   readonly #sign: number;
   readonly #begin: (range: Range) => Stretch;
   #stretch: Stretch;
-  /** How many rows of the stretch were returned already. */
+  /** Number of buffered rows already consumed from the current window. */
   #passed = 0;
   #ready: Put[] = [];
   #isOver = false;
 
-  /** `begin` makes the first stretch of a range; if it is reversed, that is all of it. */
+  /**
+   * `openWindow` returns the first window of a range. For a reverse range, that window must cover
+   * the whole range.
+   */
   constructor(range: Range, begin: (range: Range) => Stretch) {
     this.#range = range;
     this.#sign = range.reverse === true ? -1 : 1;
@@ -87,12 +92,15 @@ export class OverlaidCursor implements Cursor {
     return this.#stretch.cursor.close();
   }
 
-  /** `last`: the last key of the engine's cursor; undefined if it has ended. */
+  /**
+   * True if the engine cursor has reached the buffered change. `last` is the cursor's latest key,
+   * or undefined if it is exhausted.
+   */
   #isPassed(change: RowChange | undefined, last: Buffer | undefined): boolean {
     return change !== undefined && (last === undefined || this.#order(change.key, last) <= 0);
   }
 
-  /** Negative: the range has `a` first. */
+  /** Compares two keys in iteration order. */
   #order(a: Buffer, b: Buffer): number {
     return this.#sign * a.compare(b);
   }

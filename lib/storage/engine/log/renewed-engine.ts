@@ -1,13 +1,12 @@
 /**
- * An engine that is closed and opened again before its history has grown long. LevelDB writes down
- * every table that comes or goes, and only a new opening leaves out what has gone (manifest.ts): in
- * a month of writes that can be half a gigabyte, which the next start would have to read.
+ * Periodically reopens the engine to keep its MANIFEST small. LevelDB logs every table that it
+ * creates or deletes, and drops obsolete entries only on open (manifest.ts). A month of writes can
+ * leave half a gigabyte for the next startup to read.
  *
- * Clients hardly notice. Their writes go on into the commit log in front of the engine
- * (buffered-storage.ts), and reads of the engine wait until it is open: some 20 ms of processor
- * time and a few syncs of the disk. Cursors and snapshots would end with the opening, so first all
- * of them must have ended by themselves. New ones wait meanwhile, but not for long. If one is kept
- * longer than that, it is tried again later.
+ * Clients hardly notice. Writes continue into the commit log (buffered-storage.ts), and engine
+ * reads wait for about 20 ms of CPU time plus a few fsyncs. Reopening would invalidate cursors and
+ * snapshots, so open ones are drained first while new ones wait. If draining times out, the reopen
+ * is retried later.
  */
 import { StoreError } from '../../../base/errors.ts';
 import { Deferred, type Later, nothing } from '../../../base/later.ts';
@@ -26,18 +25,21 @@ import type {
 } from '../storage.ts';
 import { lateCursor, lateSnapshot } from './late-views.ts';
 
-/** How long new cursors and batches wait until the running ones have ended. */
+/** Maximum time that new cursors and batches are blocked while active ones drain. */
 const drainMs = 100;
 
 export interface RenewalOptions {
   readonly timers: Timers;
-  /** How much history may come after an opening; as much as there was then is always allowed. */
+  /**
+   * MANIFEST growth that triggers a reopen. The file may always grow to twice its size after the
+   * last open.
+   */
   readonly historyBytesMax: number;
-  /** On a disk with less room the engine is left open, because opening it takes some. */
+  /** Reopening needs disk space, so it is skipped when less than this is free. */
   readonly roomBytes: number;
-  /** How often the history is looked at. */
+  /** Interval between checks of the MANIFEST size. */
   readonly lookEveryMs: number;
-  /** Throws a StoreError if the engine, just opened again, lacks what it had. */
+  /** Called after a reopen. Throws a `StoreError` if the engine has lost data. */
   check(notes: OpenNotes): Promise<void>;
 }
 
@@ -49,12 +51,15 @@ export class RenewedEngine implements Storage {
   #looks: Timer | undefined;
   #renewal: Promise<void> | undefined;
   #firstHistoryBytes = 0;
-  /** Calls, cursors and snapshots that have begun and not ended. */
+  /** Number of in-flight calls, open cursors and open snapshots. */
   #running = 0;
   #ended = new Deferred<void>();
-  /** What waits for the renewal, in its order; undefined: nothing needs to. */
+  /**
+   * Operations waiting for the reopen, in arrival order. Undefined while operations are not
+   * blocked.
+   */
   #waiting: (() => void)[] | undefined;
-  /** Whether reads wait, too. */
+  /** True while the engine is closed, when point reads must wait too. */
   #isClosed = false;
 
   constructor(engine: Engine, options: RenewalOptions) {
@@ -63,7 +68,7 @@ export class RenewedEngine implements Storage {
     this.#options = options;
   }
 
-  /** `onFailure` is called if the engine could not be opened again, or not as it was. */
+  /** `onFailure` is called if a later reopen fails or loses data. */
   async open(onFailure: OnFailure = nothing, purpose: Purpose = 'writes'): Promise<OpenNotes> {
     const notes = await this.#engine.open(nothing, purpose);
     this.#onFailure = onFailure;
@@ -138,7 +143,7 @@ export class RenewedEngine implements Storage {
     return work().finally(this.#begin());
   }
 
-  /** Returns what ends it; only the first call counts. */
+  /** Registers an active operation and returns an idempotent function that ends it. */
   #begin(): () => void {
     let isRunning = true;
     this.#running += 1;
@@ -160,7 +165,7 @@ export class RenewedEngine implements Storage {
     this.#renewal ??= this.#renewIfLong()
       .catch((error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
-        // As long as the engine is open, it can be tried again.
+        // A failure before the engine was closed is harmless: the next check retries.
         if (this.#isClosed) this.#onFailure(error);
       })
       .finally(() => {
@@ -177,7 +182,7 @@ export class RenewedEngine implements Storage {
     const first = this.#firstHistoryBytes;
     const bytesMax = first + Math.max(first, this.#options.historyBytesMax);
     if ((await this.#engine.historyBytes()) <= bytesMax) return;
-    // What is in its log would be read by the opening.
+    // Flush the memtable first so that the reopen has no log to replay.
     await this.#engine.flush();
     this.#waiting = [];
     if (!(await this.#haveEnded())) return;
@@ -189,12 +194,12 @@ export class RenewedEngine implements Storage {
     } catch (error) {
       await this.#engine.close();
       if (!(error instanceof StoreError)) throw error;
-      // Not `full`: it must be opened again before anything can be read.
-      throw new StoreError('io', `the engine was not opened again: ${error.message}`, error);
+      // Never report `full` here: that would imply that the engine is still open for reads.
+      throw new StoreError('io', `could not reopen the storage engine: ${error.message}`, error);
     }
   }
 
-  /** Whether everything that runs has ended within `drainMs`. */
+  /** Waits up to `drainMs` for active operations. Returns true if all of them finished. */
   async #haveEnded(): Promise<boolean> {
     this.#ended = new Deferred();
     if (this.#running === 0) return true;

@@ -1,7 +1,7 @@
 /**
- * The object buffer has no order, but some of its rows are read in theirs before they move. So it
- * keeps these in many short lists: records by their slot, and rows of an agenda by their time, in
- * spans of an eighth of a second. A range of either kind is a series of lists.
+ * Supports range reads of the unordered object buffer by grouping rows into many short lists:
+ * records by slot, and cleanup index entries by time, in 128 ms spans. A key range of either kind
+ * maps to a sequence of lists.
  */
 import { emptyBytes, readU32 } from '../../../base/bytes.ts';
 import { slotCount } from '../../../model/ring/slots.ts';
@@ -10,15 +10,18 @@ import type { Range } from '../storage.ts';
 
 const spanBits = 7;
 const spanMs = 2 ** spanBits;
-/** Lists of each agenda. After two minutes they are used again. */
+/** Number of lists per cleanup index. They wrap around after about two minutes. */
 const spanLists = 1024;
 const agendas = 1 + families.deleted - families.expires;
-/** Clients often read only a few records. */
+/** Cursor windows over records are small because clients often read only a few. */
 const stretchRecords = 256;
 const stretchDue = 1000;
 export const listCount: number = slotCount + agendas * spanLists;
 
-/** The list of the row whose key begins at `at`; -1: it is in none. */
+/**
+ * Returns the list for the row whose key starts at offset `at`, or -1 if its key family has no
+ * lists.
+ */
 export function listOf(bytes: Buffer, at: number): number {
   const family = bytes[at] as number;
   if (family === families.data) return slotOfKey(bytes, at);
@@ -34,18 +37,21 @@ function listOfSpan(family: number, span: number): number {
   return slotCount + (family - families.expires) * spanLists + (span % spanLists);
 }
 
-/** The lists in which all rows of a range are, among others; each comes behind the one before. */
+/** The lists that cover a key range, in key order. They may also contain rows outside the range. */
 export interface Series {
   readonly first: number;
   readonly last: number;
-  /** How many rows are copied at once. */
+  /** Target number of rows to copy per cursor window. */
   readonly stretchRows: number;
   listOf(part: number): number;
-  /** The lowest key that a row of this part can have. */
+  /** Returns the lowest possible key in the given slot or time span. */
   startOf(part: number): Buffer;
 }
 
-/** 'long': the lists would be used more than once. undefined: the range is of neither kind. */
+/**
+ * Maps a key range to lists. Returns 'long' if a time range would wrap around the lists, or
+ * undefined if the range covers neither records nor a cleanup index.
+ */
 export function seriesOf({ from, to }: Range): Series | 'long' | undefined {
   const family = from[0] as number;
   const isWhole = to.length === 1 && to[0] === family + 1;

@@ -1,6 +1,6 @@
 /**
- * Reads the elements of a key from the storage. Clients go on writing meanwhile: what they change
- * is noted, and taken over at the end.
+ * Loads a collection's elements from storage without blocking writes. Concurrent changes are
+ * buffered and applied at the end.
  */
 
 import { own } from '../../../base/bytes.ts';
@@ -18,31 +18,34 @@ import { largeMin } from './found-keys.ts';
 import type { LoadBudget } from './load-budget.ts';
 
 export interface ReadingPorts {
-  /** Does all steps, and lets others have their turns between them. */
+  /** Runs all steps, yielding to the event loop between time slices. */
   inTurns(steps: Iterable<void>): Promise<void>;
-  /** A large collection is being read, until this settles: other long work can wait. */
+  /**
+   * Signals that a large collection is loading until the promise settles, so that other background
+   * work can wait.
+   */
   readsLarge(reading: PromiseLike<void>): void;
   /**
-   * A row could not be read: what this node remembers of its writes has a hole, and so may what it
-   * has heard from other owners. A new epoch begins.
+   * Called when a row is corrupt. The node may have lost its own writes or those of other replicas,
+   * so it must start a new epoch.
    */
   damaged(): void;
 }
 
 interface Change {
   readonly storageKey: Buffer;
-  /** Undefined: deleted. */
+  /** The new row, or undefined if it was deleted. */
   readonly row: Buffer | undefined;
 }
 
 const pageRows = 1000;
 const cratePage = 4;
 const holesMax = 1000;
-/** So many changes are taken over in the last turn. */
+/** Buffered changes up to this number are applied in a single tick. */
 const fewChanges = 1000;
 
 export class CollectionReading {
-  /** For those that wait for the collection. */
+  /** Resolves when the load has finished. */
   readonly done = new Deferred<void>();
   /** The load is abandoned above this size. Unlimited once a command waits for it. */
   bytesMax = Number.POSITIVE_INFINITY;
@@ -53,19 +56,22 @@ export class CollectionReading {
   readonly #ports: ReadingPorts;
   readonly #head: Place;
   readonly #collection: Collection;
-  /** By the ids of the elements. */
+  /** Changes made during the load, by element ID. */
   #changes = new Map<string, Change>();
   /**
-   * Rows of elements that the storage was about to delete when this began. What a crate says of the
-   * same elements still holds.
+   * Element rows whose deletion was uncommitted when the load began. They are skipped, but snapshot
+   * chunks still apply to those elements.
    */
   readonly #leaving = new Set<string>();
-  /** The newest row of the key, if that has changed. */
+  /** The latest metadata row, if it changed during the load. */
   #headRow: Buffer | undefined;
-  /** The key is gone, crates have come, or a change could not be followed. */
+  /**
+   * True if the result must be discarded because the key was removed, snapshot chunks arrived, or a
+   * change could not be tracked.
+   */
   #isVoid = false;
 
-  /** `collection`: without elements, under the newest row of the key. */
+  /** `collection` must be empty and initialized from the key's latest metadata row. */
   constructor(
     store: Store,
     ports: ReadingPorts,
@@ -81,8 +87,8 @@ export class CollectionReading {
   }
 
   /**
-   * Answers with the collection as it is by the end; undefined: it would have to be read again.
-   * `pending`: the rows of its elements that are not committed yet.
+   * Returns the up-to-date collection, or undefined if it must be loaded again. `pending` lists its
+   * uncommitted element rows.
    */
   async read(pending: readonly Pending[]): Promise<Collection | undefined> {
     const headEnd = this.#head.storageKey.length;
@@ -93,7 +99,7 @@ export class CollectionReading {
       else if (isCrate(place.storageKey, headEnd)) crates.push(one.answer(undefined));
       else this.#note(place, row);
     }
-    // These are read from the storage, before all else.
+    // Chunks are loaded first and only from storage, so wait for them to commit.
     if (crates.length > 0) await Promise.all(crates);
     const admitted = this.#budget?.start(this);
     if (isLater(admitted)) await admitted;
@@ -103,7 +109,8 @@ export class CollectionReading {
       this.#budget?.finish(this);
     }
     if (this.abandonedAtBytes > 0) return undefined;
-    // More come meanwhile. Where they are no fewer, clients have to wait for the rest.
+    // Catch up in time slices while the backlog shrinks. Then apply the rest at once, even if that
+    // blocks clients.
     for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before; ) {
       before = this.#changes.size;
       if (before <= fewChanges) break;
@@ -111,13 +118,14 @@ export class CollectionReading {
     }
     for (const _ of this.#takeChanges());
     const collection = this.#collection;
-    // What other owners were asked meanwhile, they were asked without knowing of the holes.
+    // Report the corruption again, because any sync with other replicas during the load did not
+    // account for it.
     if (collection.holes.length > 0) this.#ports.damaged();
     const isWhole = this.#headRow === undefined || collection.followRow(this.#headRow);
     return isWhole && !this.#isVoid ? collection : undefined;
   }
 
-  /** Takes over the changes so far, in short steps. */
+  /** Applies the buffered changes, yielding after each one. */
   *#takeChanges(): Generator<void> {
     const changes = this.#changes;
     this.#changes = new Map();
@@ -128,7 +136,7 @@ export class CollectionReading {
     }
   }
 
-  /** A new row of an element; undefined: the `previous` one was deleted. */
+  /** Records a concurrent element write. `row` is undefined if `previous` was deleted. */
   elementChanged(place: Place, row: Buffer | undefined, previous: Buffer | undefined): void {
     const collection = this.#collection;
     const headEnd = this.#head.storageKey.length;
@@ -141,13 +149,13 @@ export class CollectionReading {
     this.#changes.set(id, { storageKey: own(storageKey), row });
   }
 
-  /** A new row of the key; undefined: it is gone. */
+  /** Records a concurrent write to the metadata row. `row` is undefined if it was removed. */
   headChanged(row: Buffer | undefined): void {
     if (row === undefined) this.#isVoid = true;
     else this.#headRow = own(row);
   }
 
-  /** Something has changed that cannot be followed. */
+  /** Discards the result of this load after a change that cannot be tracked. */
   spoil(): void {
     this.#isVoid = true;
   }
@@ -175,7 +183,7 @@ export class CollectionReading {
     if (this.abandonedAtBytes === 0) await inTurns(collection.end());
   }
 
-  /** Passes the sound rows of a range on, page by page. */
+  /** Passes the intact rows of a range to `take`, one page at a time. */
   async #readRows(
     range: Range,
     count: number,
@@ -183,7 +191,7 @@ export class CollectionReading {
   ): Promise<void> {
     if (this.abandonedAtBytes > 0) return;
     const cursor = this.#store.cursor(range);
-    // The next page is read while this one is taken over.
+    // Fetch the next page while the current one is being processed.
     let page = cursor.next(count);
     try {
       for (;;) {

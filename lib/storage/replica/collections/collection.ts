@@ -1,10 +1,9 @@
 /**
- * The elements of one key as this replica holds them, in memory for as long as the key is in use.
- * On the disk each element is a record of its own, so a write costs the same in a collection of ten
- * elements and of a million.
+ * This replica's in-memory copy of one collection, cached while the key is in use. On disk each
+ * element is a separate record, so the cost of a write does not depend on the collection's size.
  *
- * An element is dead once the version vector of its key covers it: deleting a key of any size is
- * one write, and an element that this write has not seen stays (rule: collections).
+ * An element is dead once the key's version vector covers it. Deleting a collection of any size is
+ * therefore one write, and elements added concurrently survive the delete (rule: collections).
  */
 import { assert } from '../../../base/assert.ts';
 import { textIn } from '../../../base/bytes.ts';
@@ -35,7 +34,7 @@ import { OpenedFills } from './opened-fills.ts';
 import { type Summary, summarize, summaryBytes } from './summary.ts';
 import { noWatermark, type Watermark } from './watermark.ts';
 
-/** What has to be changed back if a unit of work is not stored. */
+/** The state to restore if a transaction rolls back. */
 export interface CollectionState {
   readonly seen: VersionVector;
   readonly cleared: VersionVector;
@@ -45,33 +44,43 @@ export interface CollectionState {
 }
 
 export class Collection {
-  /** All that this replica has seen of the elements, whatever has become of them. */
+  /**
+   * Version vector of all element writes that this replica has seen, including those since deleted.
+   */
   seen: VersionVector = nothingSeen;
-  /** The element that was changed last, until that is committed: all before it are then, too. */
+  /**
+   * The most recently changed element, until it commits. Commits are ordered, so waiting for it
+   * covers all earlier changes.
+   */
   latest: Place | undefined;
-  /** Something has changed it in a way that cannot be followed: it has to be read again. */
+  /** True if a change could not be applied incrementally, so the collection must be reloaded. */
   isDoubtful = false;
-  /** Corrupt rows that were passed over when it was read: the first of them. */
+  /** Keys of the corrupt rows skipped during loading, up to a limit. */
   holes: readonly Place[] = noPlaces;
-  /** What this node has removed or written anew, as far as that allows to drop what is gone. */
+  /**
+   * Tracks which of this node's element writes are all obsolete, so that their rows can be purged.
+   */
   watermark: Watermark = noWatermark;
   /** Set if the elements were evicted. `of` must not be called then. */
   summary: Summary | undefined;
-  /** The flush that was in force when they were read. */
+  /** The database's flush timestamp at the time the elements were loaded. */
   readonly flushStamp: Stamp;
   readonly #seed: number;
-  /** What the version vector of the key covers is dead. */
+  /** The key's version vector. Elements that it covers are dead. */
   #cleared: VersionVector = nothingSeen;
-  /** The live elements by the code of their kind. Several kinds: two sides of a split disagreed. */
+  /**
+   * Live elements by kind code. There are several kinds only if the sides of a network partition
+   * wrote different types.
+   */
   #kinds = new Map<number, Elements>();
-  /** Elements that were stored together and have been seen by all that came after (fills.ts). */
+  /** Dots of the base snapshots on which later element writes build (fills.ts). */
   #fills: VersionVector;
-  /** While it is being read. */
+  /** Holds the elements of the base snapshots while the collection is loading. */
   #opened: OpenedFills | undefined;
   /** The result of `summarized`, which has replaced this collection in the cache. */
   #replacement: Collection | undefined;
 
-  /** `seed`: the hash of the key, which is the same at all nodes. */
+  /** `seed` is the key's hash, which is the same on all nodes. */
   constructor(
     flushStamp: Stamp,
     seed = 0,
@@ -98,7 +107,7 @@ export class Collection {
     return size;
   }
 
-  /** A kind of which there are elements; 0: there are none. */
+  /** The code of any kind that has elements, or 0 if the collection is empty. */
   get anyKind(): number {
     for (const [kind, { size }] of this.#kinds) if (size > 0) return kind;
     return this.summary?.kind ?? 0;
@@ -125,12 +134,15 @@ export class Collection {
     return copy;
   }
 
-  /** Call it when a change is undone: a summary that was made meanwhile includes that change. */
+  /**
+   * Call after undoing a change. Invalidates any summary made in the meantime, since it includes
+   * that change.
+   */
   rolledBack(): void {
     if (this.#replacement !== undefined) this.#replacement.isDoubtful = true;
   }
 
-  /** The elements of a kind, by its code (storage/engine/element-keys.ts). */
+  /** Returns the elements with the given kind code (storage/engine/element-keys.ts). */
   of(kind: number): Elements {
     let elements = this.#kinds.get(kind);
     if (elements === undefined) {
@@ -150,21 +162,24 @@ export class Collection {
     return this.#fills;
   }
 
-  /** Takes over a crate of a fill, in short steps. They come before all other rows. */
+  /**
+   * Loads one snapshot chunk, yielding periodically. All chunks must be loaded before the element
+   * rows.
+   */
   *open(fill: Dot, row: Buffer): Generator<void> {
     const { siblings } = withoutFlushed(readRecord(row), this.flushStamp);
     this.#opened ??= new OpenedFills(() => new Elements(this.#seed));
     for (const { bytes } of siblings) yield* this.#opened.open(fill, bytes);
   }
 
-  /** Takes over the elements of a fill, in the place of none. */
+  /** Populates an empty collection with the elements of a base snapshot. */
   fill(kind: number, elements: Elements, fill: Dot): void {
     this.#kinds = new Map([[kind, elements]]);
     this.#fills = [fill];
     this.seen = join(this.seen, this.#fills);
   }
 
-  /** As `take`, for a row of an element of which it has had none. */
+  /** Like `applyRow`, for the initial load, when no earlier row of the element has been applied. */
   read(storageKey: Buffer, headEnd: number, row: Buffer): void {
     const name = nameIn(storageKey, headEnd);
     const kind = storageKey[headEnd] as number;
@@ -184,20 +199,21 @@ export class Collection {
     return this.#fills.every((dot) => covered(vv, dot));
   }
 
-  /** Whether a row of an element was deleted that showed nothing before either. */
+  /** True if the change only deletes an element row that already had no visible value. */
   isNoChange(row: Buffer | undefined, previous: Buffer | undefined): boolean {
     return row === undefined && previous !== undefined && this.#valueIn(previous) === undefined;
   }
 
   /**
-   * Takes over the newest row of an element; undefined: there is none any more. `headEnd`: where
-   * its storage key goes on behind that of its key.
+   * Applies an element's latest row, or removes the element if `row` is undefined. `metaKeyBytes`
+   * is the length of the collection's prefix in `storageKey`.
    */
   take(storageKey: Buffer, headEnd: number, row: Buffer | undefined): void {
     if (row !== undefined && this.#fills.length > 0) {
       const vv = versionVectorIn(row);
       if (!this.#hasSeenFills(vv)) {
-        // It is of an earlier life of the key, or comes from the other side of a split.
+        // The row is from an earlier generation of the key or from the other side of a network
+        // partition.
         if (!vv.every((dot) => covered(this.#cleared, dot))) this.isDoubtful = true;
         return;
       }
@@ -214,8 +230,8 @@ export class Collection {
   }
 
   /**
-   * Call it after each element that comes: they are put in order while that is quickly done, and
-   * not when a command first asks for the order of a million.
+   * Call after adding an element. Builds the sorted index while the collection is still small, so
+   * that no command has to sort a million elements on demand.
    */
   keepOrder(kind: number): void {
     const elements = this.#kinds.get(kind);
@@ -223,7 +239,7 @@ export class Collection {
     if (elements?.size === quicklyRanked && order !== undefined) elements.ranked(order);
   }
 
-  /** What a reader sees of an element, as text; undefined: nothing. */
+  /** Returns the element's visible value, or undefined if it has none. */
   #valueIn(row: Buffer): string | undefined {
     const start = recordStart(row);
     const { siblings, kind, dotActor, dotStamp, valueStart, valueEnd } = peekWinner(
@@ -231,7 +247,7 @@ export class Collection {
       start,
       winnerView,
     );
-    // The usual one need not be decoded, which is most of the work of reading a collection.
+    // Avoid a full decode in the common case, since decoding dominates the load time.
     if (siblings > 1 || this.flushStamp !== 0) return this.#decodedValueIn(row);
     this.seen = join(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
@@ -246,8 +262,8 @@ export class Collection {
   }
 
   /**
-   * All has been read. Makes the orders that its commands need and that take long, in short steps,
-   * between which nothing may change.
+   * Completes the load and builds the sorted indexes of large collections, yielding periodically.
+   * The collection must not change between steps.
    */
   *end(): Generator<void> {
     if (this.#opened !== undefined) yield* this.#opened.end(this.#kinds);
@@ -258,15 +274,15 @@ export class Collection {
     }
   }
 
-  /** Follows a new row of the key. False: the elements have to be read again. */
+  /** Applies a new metadata row. Returns false if the elements must be reloaded. */
   followRow(row: Buffer): boolean {
     const canFollow = this.follow(versionVectorIn(row));
     return canFollow && compareVersions(this.#fills, fillsOf(row)) === 'equal';
   }
 
   /**
-   * Takes over the version vector that the key has by now. False: some elements are gone and some
-   * are not, so they have to be read again.
+   * Applies the key's new version vector. Returns false if it deletes only some of the elements,
+   * which requires a reload.
    */
   follow(vv: VersionVector): boolean {
     const { actor, gone } = this.watermark;
@@ -290,8 +306,8 @@ export class Collection {
   }
 
   /**
-   * What a flush leaves of it: no elements. undefined: some may be newer. `isGone`: the row of the
-   * key has been dropped since.
+   * Returns the empty collection that remains after a flush, or undefined if some elements may be
+   * newer than the flush. `isGone` means that the metadata row has been removed too.
    */
   flushedBy(stamp: Stamp, isGone = false): Collection | undefined {
     const isOlder = stamp < this.flushStamp;
@@ -326,10 +342,10 @@ function stampOf(vv: VersionVector, actor: number): Stamp {
   return vv.find((entry) => entry.actor === actor)?.stamp ?? 0;
 }
 
-/** Fewer elements are put in order only when that is first asked for. */
+/** Collections smaller than this are sorted lazily, on first use. */
 const quicklyRanked = 10_000;
 
-/** What commands ask for, by the code of the kind. */
+/** The sort order that commands need for each collection kind. */
 export const orders: ReadonlyMap<number, Order> = new Map([
   [elementKinds.sortedSet, 'value'],
   [elementKinds.list, 'name'],

@@ -1,7 +1,6 @@
 /**
- * The collections in memory. One is read when a command first needs it, and from then on follows
- * the newest rows of its elements, committed or not, whatever wrote them, until others need the
- * room (held-collections.ts).
+ * Loads collections into memory on first use. A cached collection tracks every write to its
+ * elements, committed or not and from any source, until it is evicted (held-collections.ts).
  */
 import { own } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -25,9 +24,9 @@ import { LoadPace } from './load-pace.ts';
 export interface CollectionsOptions extends ReadingPorts {
   readonly bytesMax: number;
   flushed(): FlushStamps;
-  /** The rows of the elements of a key that are not committed yet. */
+  /** Returns the uncommitted element rows of a collection. */
   pendingElementsOf(head: Place): readonly Pending[];
-  /** False: the storage certainly holds no element of the key. */
+  /** Returns false only if storage definitely has no elements for the key. */
   mayHoldElements(head: Place): boolean;
 }
 
@@ -46,7 +45,7 @@ export class Collections {
   readonly #budget: LoadBudget;
   /** The sizes at which prefetches were abandoned, by key id. */
   readonly #abandoned = new LinkedMap<string, number>();
-  /** By the id of the key. */
+  /** Loads in progress, by key ID. */
   readonly #readings = new Map<string, CollectionReading>();
 
   constructor(store: Store, options: CollectionsOptions) {
@@ -60,7 +59,7 @@ export class Collections {
     return this.#held.bytes;
   }
 
-  /** Most of their share is free. */
+  /** True if less than half of the collection cache is in use. */
   get isRoomy(): boolean {
     return this.#held.bytes < this.#options.bytesMax / 2;
   }
@@ -71,7 +70,7 @@ export class Collections {
     return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
   }
 
-  /** See `Collection`; none if it is not in memory. */
+  /** Returns the corrupt rows found while loading the collection, or none if it is not cached. */
   holesOf({ id }: Place): readonly Place[] {
     return this.#held.get(id)?.collection.holes ?? [];
   }
@@ -80,20 +79,20 @@ export class Collections {
     return this.#readings.has(id);
   }
 
-  /** Nothing is held or being read. */
+  /** True if no collection is cached or loading. */
   get isIdle(): boolean {
     return this.#held.count + this.#readings.size === 0;
   }
 
-  /** The collection of a key, if it is in memory; that does not count as a use. */
+  /** Returns the cached collection, if any, without marking it as recently used. */
   glance(head: Place): Collection | undefined {
     const collection = this.#held.count === 0 ? undefined : this.#valid(head)?.collection;
     return collection?.summary === undefined ? collection : undefined;
   }
 
   /**
-   * The collection of a key if only its summary is cached; this counts as a use. `glance`, `find`
-   * and `isMissing` treat such a key as not cached.
+   * Returns the collection if only its summary is cached, and marks it as used. `peek`, `find` and
+   * `needsLoad` treat such a key as not cached.
    */
   findSummarized(head: Place): Collection | undefined {
     const held = this.#held.count === 0 ? undefined : this.#valid(head);
@@ -103,8 +102,8 @@ export class Collections {
   }
 
   /**
-   * As `glance`, and a use; for a key that certainly has no elements a new one, which may take the
-   * room of others. `row`: the newest one of the key.
+   * Like `peek`, but marks the collection as used. If the key definitely has no elements, creates
+   * an empty collection, which may evict others. `row` is the key's latest row.
    */
   find(head: Place, row: Buffer | undefined): Collection | undefined {
     const held = this.#valid(head);
@@ -117,14 +116,16 @@ export class Collections {
     const isString = row !== undefined && holdsString(row);
     if (mayHoldElements && !isString) return undefined;
     const collection = collectionUnder(head, row, flushStamp);
-    // There may be some that the string has not seen: those are read the next time.
+    // A string may hide concurrently written elements. Skip caching in that case so that they can
+    // be loaded later.
     if (!mayHoldElements) this.#held.keep(head.id, collection);
     return collection;
   }
 
   /**
-   * Whether the elements of a key have to be loaded before it can be worked on. A string has none
-   * that show. After a start any key may have some, as far as is known, so this saves a search.
+   * True if the key's elements must be loaded before a command can use it. Strings have no visible
+   * elements and never need a load, which saves a disk search after startup, when any key might
+   * have elements.
    */
   isMissing(head: Place, row: Buffer | undefined): boolean {
     if (row !== undefined && holdsString(row)) return false;
@@ -132,15 +133,15 @@ export class Collections {
   }
 
   /**
-   * Reads a collection; afterwards `find` has it, unless the key was deleted meanwhile. `row`: the
-   * newest one of the key.
+   * Loads a collection so that `find` returns it, unless the key is deleted in the meantime. `row`
+   * is the key's latest row.
    */
   load(head: Place, row: Buffer | undefined): Later<void> {
     if (this.find(head, row) !== undefined) return undefined;
     return this.#demand(head, row);
   }
 
-  /** Reads the elements that a string has not seen, which no command looks for. */
+  /** Loads elements hidden by a concurrently written string, which ordinary commands never load. */
   loadBelow(head: Place, row: Buffer | undefined): Later<void> {
     if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
     return this.#demand(head, row);
@@ -167,14 +168,16 @@ export class Collections {
     const running = this.#readings.get(head.id);
     if (running !== undefined) return running.done;
     const bytesMax = Math.max(roomBytes, loadBytesMin);
-    // Retry only with much more room than last time.
+    // Retry only if much more memory is available than last time.
     if (bytesMax < 1.5 * (this.#abandoned.get(head.id) ?? 0)) return undefined;
     const reading = this.#begin(head, row && own(row));
     reading.bytesMax = bytesMax;
     return reading.done;
   }
 
-  /** An element was looked up: its collection may be read for later, and nothing waits for it. */
+  /**
+   * Called after a point lookup of an element. May start loading its collection in the background.
+   */
   loadBehind(head: Place, row: Buffer | undefined): void {
     if (this.isBeingRead(head)) return;
     // Loads in flight may already have claimed the free space.
@@ -190,17 +193,20 @@ export class Collections {
     return Math.max(this.countOf(head), Math.floor(bytes / rowCostBytes));
   }
 
-  /** See `HeldCollections.shrinkPinned`. */
+  /** See `CollectionCache.shrinkPinned`. */
   shrinkPinned({ id }: Place): void {
     this.#held.shrinkPinned(id);
   }
 
-  /** None of these makes room for others until the answer is called. */
+  /** Protects these collections from eviction until the returned function is called. */
   need(heads: readonly Place[]): () => void {
     return this.#held.need(heads);
   }
 
-  /** A new row of an element; undefined: the `previous` one was deleted. */
+  /**
+   * Applies an element write to the cache and to any running load. `row` is undefined if `previous`
+   * was deleted.
+   */
   elementChanged(place: Place, row: Buffer | undefined, previous?: Buffer): void {
     const head = headPlaceOf(place);
     const headEnd = head.storageKey.length;
@@ -209,7 +215,8 @@ export class Collections {
     if (held === undefined) return;
     const { collection } = held;
     if (isCrate(place.storageKey, headEnd)) {
-      // One that comes late. Those of this node are there before they count.
+      // A chunk that arrives after its snapshot took effect forces a reload. Local chunks are
+      // always written first.
       const counts = isNamed(collection.fills, place.storageKey, headEnd);
       if (counts && !place.isNew) collection.isDoubtful = true;
       return;
@@ -226,12 +233,12 @@ export class Collections {
   /** Growth is checked against the budget here, because no transaction is half applied. */
   elementCommitted(place: Place): void {
     const collection = this.#held.get(headPlaceOf(place).id)?.collection;
-    // Its place lies in a page of memory with those of many others, which would all stay.
+    // Drop the reference, because the key would pin a pooled buffer shared with many others.
     if (collection?.latest === place) collection.latest = undefined;
     this.#held.trim();
   }
 
-  /** A new row of a key that has elements, or had some. */
+  /** Applies a new row for a key that is or was a collection. */
   headChanged({ id, db }: Place, row: Buffer | undefined): void {
     this.#readings.get(id)?.headChanged(row);
     if (row === undefined || collectionIn(row) === 0) this.#abandoned.delete(id);
@@ -249,24 +256,33 @@ export class Collections {
     }
   }
 
-  /** A change of a key or element was refused, which the collection in memory has followed. */
+  /** Evicts a collection after a write that was already applied in memory has been rejected. */
   forgetKey(place: Place): void {
     this.spoilReading(place);
     this.#held.drop(keyIdOf(place));
   }
 
-  /** The same for a change that a unit takes back in memory by itself. */
+  /**
+   * Invalidates only a running load. Used when a transaction rolls back the cached collection
+   * itself.
+   */
   spoilReading(place: Place): void {
     this.#readings.get(keyIdOf(place))?.spoil();
   }
 
-  /** The rows in memory may not be those of the storage. */
+  /**
+   * Drops all cached collections and invalidates running loads. Call when memory may no longer
+   * match storage.
+   */
   forget(): void {
     this.#held.clear();
     for (const reading of this.#readings.values()) reading.spoil();
   }
 
-  /** What is in memory of a key, and right under the flushes in force. */
+  /**
+   * Returns the key's cache entry after applying any new flush, or undefined if it is absent or
+   * stale.
+   */
   #valid({ id, db }: Place): HeldCollection | undefined {
     const held = this.#held.get(id);
     if (held === undefined || held.collection.isDoubtful) return undefined;
@@ -303,7 +319,8 @@ export class Collections {
       },
       (error: unknown) => {
         this.#readings.delete(id);
-        // A block that cannot be read names no row: only the check of all of them counts it.
+        // An unreadable block cannot be attributed to a row, so only a full scan can count the
+        // damage.
         const isCorrupt = error instanceof StoreError && error.code === 'corrupt';
         if (isCorrupt && this.#store.state === 'ok') this.#store.recount();
         reading.done.fail(error);
@@ -320,7 +337,7 @@ export class Collections {
   }
 }
 
-/** One without elements, under this row of its key. */
+/** Creates an empty collection from the key's metadata row. */
 function collectionUnder(
   { hash32 }: Place,
   row: Buffer | undefined,

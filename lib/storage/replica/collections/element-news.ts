@@ -1,32 +1,38 @@
 /**
- * Tells the members that decide on a key cheaply what this replica holds of its elements that they
- * do not know. For each of them it notes the changes that have not come straight from that member,
- * and gives it a number that says how far it has been told. So a collection is compared with one
- * small question, whatever its size, and only what is new is sent, also where two members decide on
- * it in turn: one runs the scripts of a queue, another the commands on this key alone.
+ * Tracks element changes so that a coordinator can sync a collection from this replica
+ * incrementally. For each key and requesting node, it logs the changes that did not come directly
+ * from that node, and hands out a cursor into the log. Comparing a collection of any size then
+ * takes one small request, and only changed elements are sent. This also works when two nodes
+ * alternate as coordinator, for example when one runs a queue's scripts and the other its
+ * single-key commands.
  */
 import { LinkedMap } from '../../../base/linked-map.ts';
 import type { Random } from '../../../base/runtime/ports.ts';
 
 interface News {
-  /** The number of a member that has not been told of any of the changes. */
+  /** The cursor position of the first entry in `changes`. */
   first: number;
-  /** Elements, in the order of their changes; `ofKey` for the key itself. */
+  /** Names of changed elements, in order. `metaChange` marks a change to the key itself. */
   readonly changes: string[];
 }
 
-/** Keys at once: the one asked for longest ago is forgotten, and compared as a whole next time. */
+/**
+ * Maximum number of tracked keys. The least recently requested key is evicted and needs a full
+ * comparison next time.
+ */
 const keysMax = 100_000;
-/** Changes noted for one member; with more, reading everything costs little more. */
+/**
+ * Maximum number of changes logged per key and node. Beyond this, a full read costs little more.
+ */
 const changesMax = 5000;
-/** Changes noted of all keys. */
+/** Maximum number of changes logged across all keys. */
 const notedMax = 200_000;
 const ofKey = '';
 const noChanges = { isSame: true, elements: [] } as const;
 
 export class ElementNews {
   readonly #random: Random;
-  /** By the id of the key, then by the member that asks. */
+  /** Change logs by key ID, then by requesting node. */
   readonly #news = new LinkedMap<string, Map<string, News>>();
   #notedCount = 0;
 
@@ -39,8 +45,8 @@ export class ElementNews {
   }
 
   /**
-   * What has changed since the member was given the number: elements, as text; undefined: that
-   * is not known. `isSame`: nothing, the key included.
+   * Returns the names of the elements changed since `cursor`, or undefined if the cursor is
+   * unknown. `isSame` is true if neither the elements nor the key changed.
    */
   since(
     key: string,
@@ -56,11 +62,14 @@ export class ElementNews {
     return { isSame: false, elements: [...elements] };
   }
 
-  /** The number for a member; call it before the elements are read for it. */
+  /**
+   * Returns the current cursor for a requesting node. Call before reading the elements for that
+   * node.
+   */
   begin(key: string, asker: string): number {
     const known = this.#news.get(key) ?? new Map<string, News>();
     const news = known.get(asker) ?? { first: this.#draw(), changes: [] };
-    // The earlier ones matter only to another reading that is under way, which then begins anew.
+    // Older entries matter only to a concurrent read, which will then restart.
     if (news.changes.length > changesMax / 2) {
       this.#notedCount -= news.changes.length;
       news.first += news.changes.splice(0).length;
@@ -73,8 +82,8 @@ export class ElementNews {
   }
 
   /**
-   * An element of the key has changed; left out: the key itself. `by`: the member whose decision
-   * that was, if it sent it.
+   * Logs a change to an element, or to the key itself if `element` is omitted. `source` is the
+   * coordinator that sent the change and need not be told about it.
    */
   changed(key: string, by: string | undefined, element: string = ofKey): void {
     const known = this.#news.get(key);
@@ -102,7 +111,7 @@ export class ElementNews {
     this.#news.delete(key);
   }
 
-  /** Not 0, and with room for all changes to come. */
+  /** Returns a random nonzero starting cursor with enough headroom never to overflow. */
   #draw(): number {
     return 1 + Math.floor(this.#random.u48() / 2);
   }

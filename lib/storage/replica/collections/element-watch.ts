@@ -1,7 +1,6 @@
 /**
- * Follows the rows of elements and of their keys, whatever writes them: keeps the collections in
- * memory equal to them, wakes the commands that wait for an element, and notes which keys need
- * attention behind the clients (dead-elements.ts).
+ * Observes every write to collection elements and their keys. It keeps cached collections up to
+ * date, wakes blocked commands, and queues keys for background cleanup (dead-elements.ts).
  */
 import { textIn } from '../../../base/bytes.ts';
 import { nothing } from '../../../base/later.ts';
@@ -27,41 +26,53 @@ import { isAlive, readStanding, versionVectorIn } from '../../records/stored-rec
 import { Collections, type CollectionsOptions } from './collections.ts';
 import { ElementNews } from './element-news.ts';
 
-/** Keys noted at once; of others the rows go when the key is forgotten, or is read next. */
+/**
+ * Maximum number of keys per cleanup queue. Keys that do not fit are cleaned up when they are
+ * purged or next read.
+ */
 const notedMax = 100_000;
 
 export interface ElementWatchOptions extends CollectionsOptions {
-  /** The newest row of a key if it is in memory; empty: there is none. */
+  /**
+   * Returns the key's latest committed row if it is in memory. An empty buffer means that the key
+   * is absent.
+   */
   glance(head: Place): Buffer | undefined;
 }
 
 export class ElementWatch {
   readonly collections: Collections;
   readonly news: ElementNews;
-  /** Called in the turn in which an element has come, changed or gone, before it is committed. */
+  /** Called synchronously when an element is added, changed or removed, before the commit. */
   onElement: (element: Place, isThere: boolean) => void = nothing;
-  /** The same for a key that has got many at once. */
+  /** Called before the commit when a key gets a new base snapshot. */
   onFill: (head: Place) => void = nothing;
-  /** The same for a key that has lost all of them at once; `kind`: of what they were. */
+  /**
+   * Called before the commit when a whole collection is deleted or replaced. `kind` is its former
+   * type.
+   */
   onEnd: (head: Place, kind: number) => void = nothing;
-  /** The same for a database that has lost all its keys. */
+  /** Called before the commit when a database is flushed. */
   onFlush: () => void = nothing;
   readonly #options: ElementWatchOptions;
-  /** Keys that were deleted or replaced, and have lost elements. */
+  /** Collections that were deleted or replaced and have left dead element rows. */
   readonly #emptied = new Map<string, Place>();
-  /** Keys that cover some of their elements and show others. */
+  /** Live collections whose version vector covers some of their element rows. */
   readonly #thinned = new Map<string, Place>();
-  /** Keys of which a peer has sent an element. */
+  /** Keys that received an element from a peer while not known to be collections. */
   readonly #hidden = new Map<string, Place>();
-  /** Keys of which a peer has removed the last element that was known here, or found so. */
+  /** Collections found to have no elements, for example after a peer removed the last one. */
   readonly #hollow = new Map<string, Place>();
-  /** Keys that two sides have written: one may have deleted what the other has given an expiry. */
+  /**
+   * Collections with concurrent metadata writes. One side may have deleted the key while the other
+   * set a TTL.
+   */
   readonly #contested = new Map<string, Place>();
-  /** Keys with crates that were written ahead. */
+  /** Keys with snapshot chunks that may not be referenced yet. */
   readonly #ahead = new Map<string, Place>();
-  /** The member whose decision is being stored. */
+  /** The coordinator whose write is currently being stored. */
   #source: string | undefined;
-  /** What is being stored was decided elsewhere. */
+  /** True while storing a write that was executed on another node. */
   #isAbsorbing = false;
 
   constructor(store: Store, random: Random, options: ElementWatchOptions) {
@@ -70,7 +81,10 @@ export class ElementWatch {
     this.collections = new Collections(store, options);
   }
 
-  /** `store` stores what another node has decided. `from`: that member, if it sent it itself. */
+  /**
+   * Runs `store` and treats its writes as remote. `from` is the coordinator, if it sent them
+   * directly.
+   */
   absorbing<T>(from: string | undefined, store: () => T): T {
     const before = { source: this.#source, isAbsorbing: this.#isAbsorbing };
     this.#source = from ?? before.source;
@@ -83,7 +97,7 @@ export class ElementWatch {
     }
   }
 
-  /** Keys that have lost elements whose rows are still there, or have some without showing them. */
+  /** Drains the queue of keys that have leftover or hidden element rows. */
   takeEmptied(): readonly Place[] {
     const hidden = [...this.#hidden.values()].filter((head) => !this.shows(head));
     const emptied = [
@@ -94,7 +108,7 @@ export class ElementWatch {
     return emptied.map(([, head]) => head);
   }
 
-  /** Keys that have come to cover rows of elements since the last time, and still show others. */
+  /** Drains the queue of live collections that have superseded element rows. */
   takeThinned(): readonly Place[] {
     const thinned = [...this.#thinned.values()];
     this.#thinned.clear();
@@ -102,8 +116,9 @@ export class ElementWatch {
   }
 
   /**
-   * Keys that are there without any element, because two sides have removed different ones; and
-   * those that two sides have written, unless some are in memory. A stream may be empty.
+   * Drains the queue of collections that may exist without any elements: those emptied by
+   * concurrent removals on different nodes, and those with conflicting metadata and no cached
+   * elements. Streams are allowed to be empty.
    */
   takeHollow(): readonly Place[] {
     const hollow = [
@@ -115,58 +130,58 @@ export class ElementWatch {
     return hollow;
   }
 
-  /** Notes a key that may not agree with its elements. */
+  /** Queues a key whose metadata may be inconsistent with its elements. */
   noteDoubtful(head: Place): void {
     this.noteEmptied(head);
     this.noteHollow(head);
   }
 
-  /** Notes a key that has lost elements whose rows are still there. */
+  /** Queues a key whose dead element rows are still on disk. */
   noteEmptied(head: Place): void {
     note(this.#emptied, head);
   }
 
-  /** Notes a key that is there without any element. */
+  /** Queues a collection that still exists but has no elements. */
   noteHollow(head: Place): void {
     note(this.#hollow, head);
   }
 
-  /** undefined: its elements are not in memory. */
+  /** True if the collection exists but has no elements. Returns undefined if it is not cached. */
   #isHollow(head: Place): boolean | undefined {
     const row = this.#shownRow(head);
     if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
-    // The reaper removes the elements of an expired key, and then forgets it.
+    // Expired keys are left to the reaper, which removes their elements and then purges them.
     if (readStanding(row).standing === 'expired') return false;
     const collection = this.collections.find(head, row);
     return collection && collection.of(collectionIn(row)).size === 0;
   }
 
-  /** Notes a key with crates, some of which may never come to count. */
+  /** Queues a key whose snapshot chunks may never be referenced. */
   noteAhead(head: Place): void {
     note(this.#ahead, head);
   }
 
-  /** Returns and forgets the keys noted by `noteAhead`. */
+  /** Drains the keys queued by `markStagedChunks`. */
   takeAhead(): readonly Place[] {
     const ahead = [...this.#ahead.values()];
     this.#ahead.clear();
     return ahead;
   }
 
-  /** Whether the crate at this place is of a fill that its key names. */
+  /** True if the chunk belongs to a snapshot that its metadata record references. */
   #counts(crate: Place): boolean {
     const row = this.#options.glance(headPlaceOf(crate));
     return row !== undefined && row.length > 0 && isNamed(fillsOf(row), crate.storageKey);
   }
 
-  /** Whether the key has a collection, expired or not; false if that is not in memory. */
+  /** True if the key holds a collection, even an expired one. False if its row is not in memory. */
   shows(head: Place): boolean {
     return this.#shownRow(head) !== undefined;
   }
 
   /**
-   * Whether this is an element whose key, as it is committed, has seen all of these writes. False
-   * if the key is not in memory.
+   * True if this is an element and its collection's committed version vector covers all of `vv`.
+   * False if the metadata row is not in memory.
    */
   isCovered(place: Place, vv: VersionVector): boolean {
     const row = place.isElement ? this.#options.glance(headPlaceOf(place)) : undefined;
@@ -180,7 +195,7 @@ export class ElementWatch {
     return row !== undefined && row.length > 0 && collectionIn(row) !== 0 ? row : undefined;
   }
 
-  /** An element has come from a peer: a key that does not show it needs attention. */
+  /** Queues the key for cleanup if a new element from a peer is hidden or already superseded. */
   #came(element: Place, row: Buffer): void {
     if (!this.#isAbsorbing) return;
     const head = headPlaceOf(element);
@@ -195,19 +210,21 @@ export class ElementWatch {
     this.news.changed(id, this.#source, name);
   }
 
-  /** `row` takes the place of `previous`, in this turn. */
+  /** Must be called in the tick in which `row` replaces `previous`. */
   follow(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
     if (place.isElement) this.#followElement(place, previous, row);
     else this.#followKey(place, previous, row);
   }
 
   #followElement(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
-    // A unit of this node deletes the key itself, with its last element.
+    // A local transaction that removes the last element deletes the key by itself.
     const isOfUnit = place.changedIn !== undefined;
     if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
-    // What is only forgotten is news to no member. Crates are, though they may not count yet.
+    // Other nodes need not hear about purged rows. Chunks are logged even if they are not
+    // referenced yet.
     if (row !== undefined && !this.news.isIdle) this.#tellOf(place);
-    // The row before one that is alive may be alive too, and from an earlier life of the key.
+    // A live previous row does not prove that the element existed: it may be from an earlier
+    // generation of the key.
     const isThere = isAlive(row);
     const wasThere = isAlive(previous);
     if (isCrate(place.storageKey)) {
@@ -233,10 +250,11 @@ export class ElementWatch {
     const hasElements = row !== undefined && collectionIn(row) !== 0;
     if (hasElements && hasNewFill(previous, row)) this.onFill(place);
     if (hasElements && this.#isAbsorbing && hasSiblings(row)) note(this.#contested, place);
-    // A string too: it may be written over a collection that this node has missed.
+    // Log string writes too, since one may replace a collection that this node never received.
     if (!this.news.isIdle) this.news.changed(place.id, this.#source);
     if (this.collections.isIdle) return;
-    // A delete of a later life, which was over before this node heard of it, ends its elements too.
+    // Deletes always apply: one may end a newer generation of the collection that this node never
+    // saw created.
     if (hadElements || hasElements || isDeleted(row)) this.collections.headChanged(place, row);
   }
 }

@@ -1,31 +1,34 @@
 /**
- * Finds the keys that need attention while the storage is read through (census.ts): those with many
- * elements or with crates, and those that cover elements whose rows are still there, because the
- * process that was to remove them has ended.
+ * Identifies collections that need follow-up work during the recount scan (census.ts): large
+ * collections, those with snapshot chunks, and those with dead element rows that a previous process
+ * did not finish removing.
  */
 import { nothing } from '../../../base/later.ts';
 import { isCrate } from '../../engine/element-keys.ts';
 import { covers } from '../../records/head-row.ts';
 import { headPlaceOf, isElementOf, type Place } from '../../records/place.ts';
 
-/** A collection with fewer elements is read quickly enough when it is needed. */
+/** Collections with fewer elements than this are fast enough to load on demand. */
 export const largeMin = 5000;
 
-/** A crate counts as so many. */
+/** Number of elements that a chunk is assumed to hold. */
 const cratedMin = 1000;
 
 export class FoundKeys {
-  /** Called as soon as so many elements of a key have been found. */
+  /** Called as soon as a collection is found to have `largeCollectionSize` elements. */
   onLarge: (head: Place) => void = nothing;
-  /** Called for a key with crates, maybe more than once. */
+  /** Called for each snapshot chunk, with the key of its collection. */
   onCrate: (head: Place) => void = nothing;
-  /** Called for a key that covers an element, or is not there itself; maybe more than once. */
+  /**
+   * Called with the collection's key for each element row that is superseded or has no metadata
+   * record.
+   */
   onLeft: (head: Place) => void = nothing;
   #head: { readonly place: Place; readonly row: Buffer } | undefined;
   #last: Pick<Place, 'hash32' | 'slot'> = { hash32: 0, slot: 0 };
   #elements = 0;
 
-  /** Call it for each row of a key or an element, in the order of the storage. */
+  /** Call for every key and element row, in storage order. */
   found(place: Place, row: Buffer): void {
     if (place.isElement) this.#foundElement(place, row);
     else this.#head = { place, row };
@@ -41,7 +44,7 @@ export class FoundKeys {
     if (before < largeMin && this.#elements >= largeMin) this.onLarge(headPlaceOf(element));
     const head = this.#head;
     const isHeaded = head !== undefined && isElementOf(element, head.place);
-    // Crates may be written ahead of their key.
+    // Chunks may legitimately be written before their metadata record.
     const isLeft = isHeaded ? covers(head.row, row) : !crate;
     if (isLeft) this.onLeft(headPlaceOf(element));
   }

@@ -17,7 +17,7 @@ export interface HeldCollection {
   wasUsed: boolean;
 }
 
-/** What a collection takes beside its elements, roughly. */
+/** Approximate memory overhead of a collection, excluding its elements. */
 const collectionBytes = 1200;
 /** Smaller collections are evicted without a summary. */
 const summarizedBytesMin = 8 * 1024;
@@ -33,13 +33,13 @@ export class HeldCollections {
   readonly #bytesMax: number;
   /** A collection is oversized if it does not fit beside the summaries. */
   readonly #regularBytesMax: number;
-  /** By the id of the key. */
+  /** All entries, by key ID. */
   readonly #held = new Map<string, HeldCollection>();
-  /** Those that may have to make room for others, oldest first. */
+  /** Eviction queue of unpinned collections, oldest first. */
   readonly #spare = new LinkedMap<string, HeldCollection>();
-  /** The same for summaries. */
+  /** Eviction queue of unpinned summaries, oldest first. */
   readonly #summaries = new LinkedMap<string, HeldCollection>();
-  /** How many commands wait for a key and others to be in memory together, by its id. */
+  /** Pin counts by key ID. A command pins its keys while it waits for all of them to load. */
   readonly #needed = new Map<string, number>();
   #bytes = 0;
   /** The largest oversized collection. It does not count against the budget. */
@@ -62,7 +62,7 @@ export class HeldCollections {
     return this.#held.get(id);
   }
 
-  /** Takes the place of the one that the key had; may forget those of other keys. */
+  /** Adds or replaces a key's collection, evicting others if necessary. */
   keep(id: string, collection: Collection): void {
     this.drop(id);
     const held: HeldCollection = { id, collection, bytes: 0, wasUsed: true };
@@ -72,7 +72,7 @@ export class HeldCollections {
     this.#enqueue(id, held);
   }
 
-  /** Call it when its elements have changed. */
+  /** Updates the memory accounting. Call after the entry's elements have changed. */
   weigh(held: HeldCollection): void {
     const bytes = held.collection.bytes + collectionBytes;
     this.#bytes += bytes - held.bytes;
@@ -109,7 +109,7 @@ export class HeldCollections {
     this.#oversized = undefined;
   }
 
-  /** None of these makes room for others until the answer is called. */
+  /** Protects these collections from eviction until the returned function is called. */
   need(heads: readonly Place[]): () => void {
     for (const { id } of heads) {
       this.#needed.set(id, (this.#needed.get(id) ?? 0) + 1);
@@ -143,7 +143,10 @@ export class HeldCollections {
     return this.#bytes - (this.#oversized?.bytes ?? 0) > this.#bytesMax * (1 + slack);
   }
 
-  /** `agesOversized`: evicting that one frees none of the budget, so it is visited at most once. */
+  /**
+   * Evicting the oversized entry frees none of the budget, so it is visited at most once, and only
+   * if `agesOversized` is set.
+   */
   #makeRoom(agesOversized: boolean): void {
     if (!this.#isFull()) return;
     let skipped = agesOversized ? undefined : this.#oversized;

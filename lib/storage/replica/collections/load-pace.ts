@@ -1,19 +1,23 @@
 /**
- * Whether a collection is read behind a look-up of one of its elements, once memory is scarce. It
- * would push out another one, and may be pushed out itself before its next use. So each look-up
- * pays for a few rows, and the next collection is read when the last one is paid for. Keys that are
- * looked up often are the likeliest to be read, and no look-up costs more with the size of its key.
+ * Rate-limits background collection loads triggered by point lookups when memory is scarce. Such a
+ * load evicts another collection and may itself be evicted before it is used. Each lookup therefore
+ * earns credit for a few rows, and the next load starts only when the previous one is paid off. Hot
+ * keys are the most likely to be loaded, and the amortized cost of a lookup does not depend on
+ * collection size.
  */
 
-/** Reading these takes a quarter of the time of a look-up. */
+/** Credit earned per lookup. Loading this many rows takes a quarter of the time of a lookup. */
 const rowsPerLookUp = 2;
-/** A cursor costs as much as reading so many rows. */
+/** The cost of opening a cursor, expressed in rows read. */
 const cursorRows = 25;
 
 export class LoadPace {
   #owedRows = 0;
 
-  /** Counts a look-up. True: its collection may be read; call `loaded` afterwards. */
+  /**
+   * Counts a lookup and returns true if its collection may be loaded. The caller must then call
+   * `loaded`.
+   */
   admits(): boolean {
     this.#owedRows -= rowsPerLookUp;
     if (this.#owedRows > 0) return false;

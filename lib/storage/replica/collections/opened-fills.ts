@@ -1,7 +1,8 @@
 /**
- * The elements of a collection while it is read from crates. It has one fill (fills.ts), or several
- * where two sides of a split have made it anew: then each is kept apart until all rows of elements
- * are known, because such a row says which fills it has seen.
+ * Assembles a collection from its snapshot chunks during a load. There is normally one base
+ * snapshot (fills.ts), but several if both sides of a network partition replaced the collection.
+ * They are kept separate until all element rows are read, because each row's version vector says
+ * which snapshots it supersedes.
  */
 import { mapKey } from '../../../base/bytes.ts';
 import type { Sibling } from '../../../model/causal/record.ts';
@@ -15,12 +16,12 @@ interface Opened {
   readonly elements: Elements;
 }
 
-/** Taken over in one step. */
+/** Number of elements processed between yields. */
 const stepElements = 500;
 
 export class OpenedFills {
   readonly #newElements: () => Elements;
-  /** The one that was made last comes last. */
+  /** The snapshots being loaded, oldest first. */
   readonly #opened: Opened[] = [];
 
   constructor(newElements: () => Elements) {
@@ -31,7 +32,7 @@ export class OpenedFills {
     return this.#opened.reduce((sum, { elements }) => sum + elements.bytes, 0);
   }
 
-  /** Takes over a crate, in short steps. */
+  /** Decodes a chunk into its snapshot, yielding periodically. */
   *open(fill: Dot, crate: Buffer): Generator<void> {
     const { elements } = this.#find(fill) ?? this.#begin(fill, kindOf(crate));
     let count = 0;
@@ -55,8 +56,8 @@ export class OpenedFills {
   }
 
   /**
-   * An element has a row of its own: what that has seen is over, and of the rest the latest value
-   * counts. False: no crate has elements of this kind.
+   * Applies an element's own row. It supersedes the element in every snapshot that `seen` covers,
+   * and the latest remaining value wins. Returns false if no snapshot is of this kind.
    */
   read(name: string, kind: number, seen: VersionVector, shown: Sibling | undefined): boolean {
     const opened = this.#opened.filter((one) => one.kind === kind);
@@ -72,7 +73,7 @@ export class OpenedFills {
     return true;
   }
 
-  /** Puts everything into the collection, in short steps. */
+  /** Merges all snapshots into `kinds`, yielding periodically. */
   *end(kinds: Map<number, Elements>): Generator<void> {
     for (const { kind, elements } of this.#opened) {
       const earlier = kinds.get(kind);

@@ -1,8 +1,8 @@
 /**
- * Reads large collections before a client asks for them, because that takes seconds: after a start,
- * and at other owners of a key while its first owner uses it. One at a time, and only as long as
- * most of the memory for collections is free. A collection that outgrows the free part is
- * abandoned.
+ * Preloads large collections, which take seconds to load, before a client needs them: after
+ * startup, and on other replicas while the preferred coordinator is using the key. Collections load
+ * one at a time, and only while more than half of the collection cache is free. A load that
+ * outgrows the free memory is abandoned.
  */
 import { type Later, nothing } from '../../../base/later.ts';
 import { lastingPlace, type Place } from '../../records/place.ts';
@@ -10,17 +10,17 @@ import { nonEmpty, type Rows } from '../rows/rows.ts';
 import type { Collections } from './collections.ts';
 import { largeMin } from './found-keys.ts';
 
-/** Keys that may wait to be read ahead; others are read when they are needed. */
+/** Maximum number of keys queued for preloading. Further keys are loaded on demand. */
 const waitingMax = 100;
 /** The queue is discarded after this many keys did not fit: each wastes a full budget of reads. */
 const missesMax = 3;
 
 export class ReadAhead {
-  /** Called with the key of each collection that has been read; the next one waits for it. */
+  /** Called after each collection is preloaded. The next load waits for the result. */
   onRead: (head: Place) => Later<unknown> = nothing;
   readonly #rows: Rows;
   readonly #collections: Collections;
-  /** By the ids of the keys. */
+  /** Queued keys, by ID. */
   readonly #waiting = new Map<string, Place>();
   #isReading = false;
 
@@ -33,7 +33,7 @@ export class ReadAhead {
     return this.#isReading;
   }
 
-  /** `elements`: how many the key has at least. */
+  /** Queues a collection for preloading if it is large. `elements` is a lower bound on its size. */
   want(head: Place, elements = largeMin): void {
     if (elements < largeMin || this.#waiting.size >= waitingMax) return;
     if (this.#collections.countOf(head) > 0 || !this.#collections.isRoomy) return;

@@ -1,15 +1,15 @@
 /**
- * Up to which of its own stamps a node has no living element left in a collection. The version
- * vector of the key may then cover these stamps, as a delete does, and each owner drops by itself
- * what was removed until then. In a queue that never gets empty, elements go faster than all owners
- * could agree on each of them.
+ * Tracks the timestamp up to which none of this node's element writes in a collection is still
+ * live. The key's version vector can then cover that timestamp, as a delete would, and each replica
+ * purges the older rows independently. This matters for a queue that never drains, where elements
+ * are removed faster than replicas could agree on purging each one.
  *
- * The elements that live at one moment, the mark, are counted. Once all of them are gone or written
- * anew, nothing lives that was written before it, and the next mark is set. This costs the same
- * whatever the size, and needs no memory for each element.
+ * The tracker counts the elements that are live at a chosen timestamp, the mark. Once all of them
+ * have been removed or overwritten, nothing older than the mark is live, and a new mark is set.
+ * This takes constant time and memory.
  *
- * It holds only for stamps of the node that keeps the count, which knows all that it has written
- * itself (rule: actor lifetime), and begins anew when something comes from others.
+ * It applies only to the local node's timestamps, because a node knows all of its own writes (rule:
+ * actor lifetime). It is reset when a remote write arrives.
  */
 
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
@@ -17,17 +17,20 @@ import type { Actor, Dot } from '../../../model/causal/version-vector.ts';
 
 export interface Watermark {
   readonly actor: Actor;
-  /** Nothing lives that has this stamp or an earlier one. */
+  /** No element written by `actor` at or before this timestamp is still live. */
   readonly gone: Stamp;
   readonly mark: Stamp;
-  /** Elements that lived at the mark, and still do as they were. */
+  /** Number of elements that were live at the mark and are still unchanged. */
   readonly left: number;
-  /** Elements removed since `gone`, up to the mark and after it: their rows are still there. */
+  /** Numbers of removed elements whose rows are not purged yet, before and after the mark. */
   readonly removedBefore: number;
   readonly removedSince: number;
 }
 
-/** Looks at all rows of the collection, so fewer removed ones are not worth it. */
+/**
+ * Purging scans the whole collection, so it waits for this many removals, in absolute and relative
+ * terms.
+ */
 const removedMin = 3;
 const removedShare = 1 / 4;
 
@@ -41,8 +44,8 @@ export const noWatermark: Watermark = {
 };
 
 /**
- * This node has removed an element that showed the writes `replaced`, or written it anew, under
- * `dot`. `size`: how many live by now.
+ * Returns the watermark after this node removed or overwrote an element with the write `dot`.
+ * `replaced` holds the superseded dots, and `size` is the new number of live elements.
  */
 export function afterChange(
   before: Watermark,

@@ -1,43 +1,47 @@
 /**
- * The names of the element rows of small keys that were made or read lately. A cursor costs as much
- * as twenty writes, and a job or a session that ends would need several: to remove its rows, and
- * to make sure that none is left. A key whose rows had to be searched may have a long list: in a
- * queue each search would step over all rows that the engine has deleted and not dropped yet.
+ * Caches the element names of small, recently created or scanned collections. Opening a cursor
+ * costs as much as twenty writes, and deleting a short-lived key such as a job or session would
+ * need several: to remove its rows and to verify that none remain. A key that has already needed a
+ * scan may get a long list, because each scan of a queue steps over all of LevelDB's uncompacted
+ * tombstones.
  *
- * A list has every element of its key that the storage holds or has been handed, dead or alive.
- * A name is added before its first row is handed over, and taken out once the deletion of that row
- * is committed. A key without a list may have any.
+ * A list contains every element row of its key, live or dead, committed or not. A name is added
+ * before its first row is submitted and removed once the row's deletion commits. Nothing is known
+ * about a key without a list.
  */
 import { fromMapKey, mapKey, textIn } from '../../../base/bytes.ts';
 import type { Put } from '../../engine/storage.ts';
 import { headPlaceOf, type Place, placeOfStorageKey } from '../../records/place.ts';
 
-/** A list with more names is long. */
+/** Maximum number of names cached for a collection that has not been scanned. */
 export const listedMax = 128;
-/** A long list takes no larger rows: hundreds of its rows are read at a time. */
+/** A larger row makes a long list be dropped, because its rows are read hundreds at a time. */
 const rowBytesMax = 8192;
-/** A key in which more rows are found gets no list: most such searches follow a DEL. */
+/** A scan that finds more rows than this caches no names. Most such scans follow a DEL. */
 const learntMax = 20_000;
 
-/** The memory of a list and of a name beside their characters, roughly. */
+/** Approximate memory overhead per list and per name. */
 const listBytes = 200;
 const nameBytes = 48;
 
 interface List {
-  /** What stands behind the key in the storage keys of its elements. */
+  /** The element suffixes (kind byte and name) of the storage keys. */
   readonly names: Set<string>;
   bytes: number;
-  /** False: the storage is still being read for it. */
+  /** False while a scan is still populating the list. */
   isWhole: boolean;
   mayBeLong: boolean;
 }
 
-/** Takes the rows of all elements that a key had, page by page. */
+/** Receives each page of a scan over a collection's element rows. */
 export type Learnt = (found: readonly Put[], isLast: boolean) => void;
 
 export class ElementLists {
   readonly #bytesMax: number;
-  /** By the id of the key. When the young ones take half the memory, the old ones are dropped. */
+  /**
+   * Two generations of lists, by key ID. When the young generation reaches half the budget, it
+   * replaces the old one.
+   */
   #young = new Map<string, List>();
   #old = new Map<string, List>();
   #youngBytes = 0;
@@ -46,29 +50,38 @@ export class ElementLists {
     this.#bytesMax = bytesMax;
   }
 
-  /** How many rows the elements of a key have at most; undefined: it has no list. */
+  /**
+   * Returns an upper bound on the key's element row count, or undefined if its names are not
+   * cached.
+   */
   countOf({ id }: Place): number | undefined {
     return this.#whole(id)?.size;
   }
 
-  /** Where the elements of a key may have rows, in their order; undefined: it has no short list. */
+  /**
+   * Returns the sorted keys of all possible element rows, or undefined if the list is missing or
+   * long.
+   */
   placesOf(head: Place): readonly Place[] | undefined {
     const names = this.#whole(head.id);
     return names && names.size <= listedMax ? placesBelow(head, [...names].sort()) : undefined;
   }
 
-  /** The same for a list of any length, the oldest first, so many at a time. */
+  /** Like `recordKeysOf` for a list of any length, in insertion order and in pages of `count`. */
   pagesOf(head: Place, count: number): Iterable<readonly Place[]> | undefined {
     const names = this.#whole(head.id);
     return names && pagesBelow(head, [...names], count);
   }
 
-  /** The key certainly has no element. */
+  /** Starts a complete, empty list for a key that is known to have no elements. */
   begin({ id }: Place): void {
     this.#begin(id).isWhole = true;
   }
 
-  /** Notes the elements that come to a key from now on. The last page makes the list whole. */
+  /**
+   * Starts tracking the key's new elements and returns a callback for scanned pages. The last page
+   * completes the list.
+   */
   learn(head: Place): Learnt {
     const list = this.#use(head.id) ?? this.#begin(head.id);
     list.mayBeLong = true;
@@ -84,12 +97,12 @@ export class ElementLists {
     };
   }
 
-  /** The first row of an element is about to be handed to the storage. */
+  /** Adds an element's name. Call before its first row is submitted to storage. */
   add(element: Place, rowBytes: number): void {
     this.#add(headPlaceOf(element), element.storageKey, rowBytes);
   }
 
-  /** The row of an element is gone, and no other is on its way. */
+  /** Removes an element's name. Call once its row is deleted and no write to it is pending. */
   remove(element: Place): void {
     const head = headPlaceOf(element);
     const list = this.#use(head.id);
@@ -132,7 +145,7 @@ export class ElementLists {
     }
   }
 
-  /** The list of a key, which is among the young ones afterwards. */
+  /** Returns the key's list and promotes it to the young generation. */
   #use(id: string): List | undefined {
     const young = this.#young.get(id);
     if (young !== undefined) return young;

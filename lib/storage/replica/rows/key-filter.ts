@@ -1,18 +1,18 @@
 /**
- * A Bloom filter of the keys in the storage, so that a new key costs no read. LevelDB has filters
- * of its own, but in its tables, and only a few dozen of those may stay open (see
- * storage/engine/level/level-storage.ts): asking it for an absent key costs 11 us among a million others.
+ * A Bloom filter of all stored keys, so that writing a new key needs no disk read. LevelDB's own
+ * filters are per table, and only a few dozen tables stay open
+ * (storage/engine/level/level-storage.ts), so a miss among a million keys costs 11 us.
  *
- * It never says no to a key that is there, as a record or as a hint. Every key is added before its
- * first row is handed to the storage, and again when that is committed; what lay there before is
- * found by a census, and until the first one has read everything the filter is not used.
+ * The filter has no false negatives for records or hints. A key is added before its first row is
+ * submitted and, during a recount scan, again on commit. Existing keys are added by the recount
+ * scan, and the filter is not used until the first scan completes.
  *
- * Keys that have elements are in a filter of their own: each dead key is looked up there, and where
- * there are no collections none of them may be taken for one.
+ * Keys with elements have a separate filter. Every dead key is checked against it, and a data set
+ * without collections must see no false positives there.
  *
- * Keys that are deleted stay in it until the next census, which makes a new filter beside the one
- * in use. It is due when most keys are gone (`isWorn`): a node whose keys live for seconds would
- * else fill its memory with those of months.
+ * Deleted keys remain until the next recount builds a replacement filter. That is due when most
+ * entries are obsolete (`needsRebuild`); otherwise short-lived keys would grow the filter without
+ * bound.
  */
 import { assert } from '../../../base/assert.ts';
 import type { Hashed } from './record-follower.ts';
@@ -21,7 +21,7 @@ const firstKeys = 64 * 1024;
 const wordsPerBlock = 16;
 const keysPerBlock = 42;
 const bitsPerKey = 6;
-/** Deleted keys that are worth no new filter: they take 1.5 MB. */
+/** Number of obsolete entries that never justifies a rebuild. They take 1.5 MB. */
 const spareKeys = 2 ** 20;
 
 class Layer {
@@ -36,7 +36,10 @@ class Layer {
     this.#words = new Uint32Array(this.#blocks * wordsPerBlock);
   }
 
-  /** Sets the bits, all in one block, or tells whether all are set. */
+  /**
+   * Sets a key's bits if `set` is true, and otherwise tests them. All of a key's bits are in one
+   * block.
+   */
   visit(low: number, high: number, set: boolean): boolean {
     const block = (low % this.#blocks) * wordsPerBlock;
     let bits = Math.imul(high, 0x9e3779b1) ^ low;
@@ -52,7 +55,10 @@ class Layer {
   }
 }
 
-/** Each layer is twice as large as the one before, of some 12 bits a key: 1 wrong yes in 200. */
+/**
+ * A scalable Bloom filter. Each layer is twice the size of the previous one and uses about 12 bits
+ * per key, for a 0.5% false positive rate.
+ */
 class Layers {
   readonly #layers: Layer[] = [new Layer(firstKeys)];
   keys = 0;
@@ -60,7 +66,7 @@ class Layers {
   add(key: Remembered): void {
     if (this.mayHold(key)) return;
     let layer = this.#layers.at(-1);
-    assert(layer !== undefined, 'a filter has a layer');
+    assert(layer !== undefined, 'a Bloom filter must have at least one layer');
     if (layer.keys === layer.keysMax) {
       layer = new Layer(layer.keysMax * 2);
       this.#layers.push(layer);
@@ -85,21 +91,21 @@ class Filters {
 }
 
 export class KeyFilter {
-  /** undefined: no census has read everything yet. */
+  /** The active filters. Undefined until the first recount scan completes. */
   #filters: Filters | undefined;
-  /** Made by the census under way. */
+  /** The replacement filters being built by the running recount scan. */
   #next: Filters | undefined;
 
   /**
-   * Before the first row of the key is handed to the storage; during a census once more when any
-   * row of it is committed, which the snapshot of the census may have missed.
+   * Adds a key. Call before its first row is submitted to storage. During a recount, call again on
+   * each commit, because the scan's snapshot may have missed the row.
    */
   add(key: Remembered): void {
     this.#filters?.keys.add(key);
     this.#next?.keys.add(key);
   }
 
-  /** The same for an element, whose key is remembered with it. */
+  /** Like `add` for an element. Also records that its parent key has elements. */
   addElement(element: Remembered & Hashed): void {
     this.add(element);
     const head = headOf(element);
@@ -107,22 +113,22 @@ export class KeyFilter {
     this.#next?.heads.add(head);
   }
 
-  /** False if the storage certainly does not hold the key. */
+  /** Returns false only if the key is definitely not stored. */
   mayHold(key: Remembered): boolean {
     return this.#filters === undefined || this.#filters.keys.mayHold(key);
   }
 
-  /** False if it certainly holds no element of the key. */
+  /** Returns false only if the key definitely has no stored elements. */
   mayHoldElements(head: Hashed): boolean {
     return this.#filters === undefined || this.#filters.heads.mayHold(headOf(head));
   }
 
-  /** False if it certainly holds no element of any key. */
+  /** False only if storage definitely contains no collection elements at all. */
   get mayHoldAnyElements(): boolean {
     return this.#filters?.heads.keys !== 0;
   }
 
-  /** Whether most of its keys are gone, if the storage holds so many records. */
+  /** True if most filter entries are obsolete, given the current number of stored records. */
   isWorn(records: number): boolean {
     if (this.#filters === undefined) return false;
     const { keys, heads } = this.#filters;
@@ -137,7 +143,7 @@ export class KeyFilter {
     this.#next = new Filters();
   }
 
-  /** The snapshot holds a row of the key. */
+  /** Adds a key found by the recount scan. */
   found(key: Remembered): void {
     this.#next?.keys.add(key);
   }
@@ -147,7 +153,10 @@ export class KeyFilter {
     this.#next?.heads.add(headOf(element));
   }
 
-  /** `isWhole`: every row could be read. */
+  /**
+   * Switches to the new filters if the scan could read every row (`isComplete`), and otherwise
+   * discards them.
+   */
   endCensus(isWhole: boolean): void {
     if (isWhole) this.#filters = this.#next;
     this.#next = undefined;

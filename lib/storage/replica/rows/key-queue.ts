@@ -1,17 +1,18 @@
 /**
- * One step at a time per key. Most steps answer at once and never meet the queue; a step that must
- * wait for the disk holds its key until it is done, and what arrives for the key meanwhile runs
- * after it in the order of arrival. Two read-modify-writes of one key that interleave around an
- * `await` lose an update: the classic race of asynchronous JavaScript.
+ * Serializes operations per key. Most operations finish synchronously and never queue. An operation
+ * that waits for the disk locks its key, and later operations on the key run in arrival order.
+ * Without this, two read-modify-writes could interleave around an `await` and lose an update.
  */
 import { Fifo } from '../../../base/fifo.ts';
 import { Deferred, isLater, type Later } from '../../../base/later.ts';
 
-/** Runs a step; returns true if it waits for something and keeps the key until then. */
+/**
+ * Runs a queued operation. Returns true if it continues asynchronously and keeps the key locked.
+ */
 type Step = () => boolean;
 
 export class KeyQueue {
-  /** The held keys, each with the steps that wait for it. */
+  /** The locked keys, each with its queue of waiting operations. */
   readonly #held = new Map<string, Fifo<Step>>();
   #whenIdle: (() => void)[] = [];
 
@@ -23,13 +24,13 @@ export class KeyQueue {
     return this.#held.has(key);
   }
 
-  /** Calls back once no key is held; at once if none is. */
+  /** Calls `run` as soon as no key is locked, which may be immediately. */
   onIdle(run: () => void): void {
     if (this.idle) run();
     else this.#whenIdle.push(run);
   }
 
-  /** Settles once each step has run that waits for its key or holds it now. */
+  /** Resolves once all currently running and queued operations have finished. */
   settled(): Later<void> {
     let open = this.#held.size;
     if (open === 0) return undefined;
@@ -45,8 +46,9 @@ export class KeyQueue {
   }
 
   /**
-   * If `step` runs at once and throws, so does this method. `goesOn`: it goes on with a step that
-   * ends in this turn, so it comes before those that wait.
+   * Runs `step` when the key is free. If it runs immediately, its exceptions propagate
+   * synchronously. With `isContinuation`, it continues an operation that ends in this tick and goes
+   * to the front of the queue.
    */
   run<T>(key: string, step: () => Later<T>, goesOn = false): Later<T> {
     const waiting = this.#held.get(key);
@@ -92,7 +94,7 @@ export class KeyQueue {
     );
   }
 
-  /** Runs the waiting steps of the key until one of them holds it. */
+  /** Runs the key's queued operations until one of them goes asynchronous. */
   #next(key: string): void {
     const waiting = this.#held.get(key);
     for (let step = waiting?.shift(); step !== undefined; step = waiting?.shift()) {

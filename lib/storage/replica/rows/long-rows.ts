@@ -1,27 +1,27 @@
 /**
- * The part of the record cache for rows that are too long for a slab. Each stays in the memory in
- * which it came, and is never changed: a bit of a bitmap is then found without reading, checking or
- * copying the rest.
+ * The part of the record cache that holds rows too large for a slab. Each row stays in its
+ * original, immutable buffer, so reading one bit of a large bitmap does not load, verify or copy
+ * the rest.
  */
 import { own } from '../../../base/bytes.ts';
 
 export interface LongRow {
   readonly key: Buffer;
   readonly row: Buffer;
-  /** It was read since it came, or since its last chance. */
+  /** Reference bit for second-chance eviction. Set when the row is read. */
   isTouched: boolean;
 }
 
 export class LongRows {
   bytes = 0;
-  /** By the hashes of their keys, oldest first. Of two with one hash the later one stays. */
+  /** Rows by key hash, oldest first. On a hash collision the newer row replaces the older one. */
   readonly #rows = new Map<number, LongRow>();
 
   get count(): number {
     return this.#rows.size;
   }
 
-  /** The row of some key with this hash. */
+  /** Returns the entry with this hash. The caller must compare the key. */
   at(hash: number): LongRow | undefined {
     return this.#rows.size === 0 ? undefined : this.#rows.get(hash);
   }
@@ -39,7 +39,7 @@ export class LongRows {
     this.bytes -= found.key.length + found.row.length;
   }
 
-  /** Forgets the oldest row, or gives it a second chance if it was read. */
+  /** Evicts the oldest row, or gives it a second chance if it has been read. */
   age(): void {
     const [oldest] = this.#rows;
     if (oldest === undefined) return;

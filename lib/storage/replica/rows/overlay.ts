@@ -1,7 +1,7 @@
 /**
- * The rows that were given to the storage and are not committed yet, by key. A change that builds
- * on such a row, or a reader that has seen it, waits for its commit. One row per key, the newest:
- * batches commit in order, so when it is committed all older ones are.
+ * Indexes the rows that have been submitted to storage but not committed. A write that builds on
+ * such a row, or a read that sees it, must wait for its commit. Only the latest row per key is
+ * tracked, because batches commit in order.
  */
 import { sameBytes } from '../../../base/bytes.ts';
 import { type Chained, Chains } from '../../../base/chains.ts';
@@ -11,17 +11,17 @@ import type { Waiter } from '../../engine/write-batch.ts';
 import { isElementOf, type Place } from '../../records/place.ts';
 
 export class Pending implements Hash64, Chained<Pending> {
-  /** The change of the hash trees (record-follower.ts). */
+  /** The Merkle tree hash delta to apply on commit (record-follower.ts). */
   low: number;
   high: number;
   readonly place: Place;
   readonly hash32: number;
-  /** Empty if the row of the key is deleted. */
+  /** The new row, or an empty buffer for a delete. */
   readonly row: Buffer;
   next: Pending | undefined;
   readonly #onCommitted: (pending: Pending) => void;
   #writer: Waiter | undefined;
-  /** Made for the first caller that waits. */
+  /** Allocated lazily for the first waiter. */
   #done: Deferred<unknown> | undefined;
   #more: Deferred<unknown>[] | undefined;
   #outcome: 'pending' | 'committed' | { readonly error: unknown } = 'pending';
@@ -40,20 +40,21 @@ export class Pending implements Hash64, Chained<Pending> {
     this.#onCommitted = onCommitted;
   }
 
-  /** Whether the write was refused at once, so that its row was never the newest. */
+  /**
+   * True if the write has failed. A write that is rejected on submission never enters the overlay.
+   */
   get hasFailed(): boolean {
     return typeof this.#outcome === 'object';
   }
 
-  /** Calls the writer directly, without a Deferred. */
+  /** Notifies `writer` of the outcome without allocating a `Deferred`. */
   listen(writer: Waiter): void {
     this.#writer = writer;
     this.#tell();
   }
 
   /**
-   * Settles with `answer` once the row is committed. The caller has the only reference to the
-   * result.
+   * Returns a new, unshared `Deferred` that resolves to the given value once the row is committed.
    */
   answer<T>(answer: T): Deferred<T> {
     const done = new Deferred<T>();
@@ -95,19 +96,25 @@ export class Pending implements Hash64, Chained<Pending> {
   }
 }
 
-/** A power of two, far above the keys that have elements in one batch. */
+/**
+ * Number of buckets. A power of two, far larger than the number of collections written in one
+ * batch.
+ */
 const countsLength = 16_384;
 
 export class Overlay {
   readonly #rows = new Chains<Pending>();
-  /** How many of the rows are elements, by the last bits of the hash of their key. */
+  /** Number of pending element rows, bucketed by the low bits of the parent key's hash. */
   readonly #elementCounts = new Int32Array(countsLength);
 
   get isEmpty(): boolean {
     return this.#rows.size === 0;
   }
 
-  /** The rows of the elements of a key. Only a key that may have some costs a look at all. */
+  /**
+   * Returns a collection's pending element rows. Scans the overlay only if the key's bucket is not
+   * empty.
+   */
   elementsOf(head: Place): readonly Pending[] {
     if (this.#elementCounts[countIndexOf(head)] === 0) return [];
     return [...this.#rows].filter(

@@ -1,22 +1,21 @@
 /**
- * Recently used rows, bounded in bytes, without an object per record: what separates a Node server
- * from Redis at p99 is garbage, not throughput.
+ * A size-bounded cache of recently used rows. It allocates no object per record, because garbage
+ * collection is the main reason that a Node server trails Redis at p99.
  *
- * Rows lie one behind the other in slabs; an index of integers (base/place-index.ts) finds them by
- * the keyed hash of their key. A row that is replaced by one of the same length is overwritten
- * where it lies, else appended, and the old place is dead until its slab comes round. That is when
- * little of the slab still lives: what does is carried over. When there is no such slab and the
- * budget is used up, the oldest is emptied: rows that were read since they were written are carried
- * over once (second chance), the others are forgotten.
+ * Rows are appended to slabs and found through an integer index on their keyed hash
+ * (base/place-index.ts). A replacement of the same length is written in place; otherwise it is
+ * appended and the old entry becomes dead space. A mostly dead slab is compacted and reused. If
+ * there is none and the budget is exhausted, the oldest slab is evicted, and only rows that were
+ * read since they were written get a second chance.
  *
  *   entry = total length u32 | hash u32 | touched u32 | key length u32 | key | row
  *
- * Entries begin at multiples of 8 bytes; a place is such a multiple, counted over all slabs. An
- * empty row says that the storage holds nothing under the key, and does not count as living. What
- * `get` returns is a view that the next `put` may overwrite.
+ * Entries are 8-byte aligned, and an address counts 8-byte units across all slabs. An empty row
+ * caches the absence of a key and does not count as live data. `get` returns a view that the next
+ * `put` may overwrite.
  *
- * Entries beyond a quarter of a slab lie apart (long-rows.ts). They may take half of the budget,
- * which slabs give up for them and get back as they need it.
+ * Entries larger than a quarter of a slab are stored separately (long-rows.ts). They may use up to
+ * half of the budget, which the slabs give up and reclaim as needed.
  */
 import { assert } from '../../../base/assert.ts';
 import { copyInto, viewOf } from '../../../base/bytes.ts';
@@ -26,13 +25,13 @@ import { isKeyOf } from '../../engine/keys.ts';
 import { type LongRow, LongRows } from './long-rows.ts';
 
 const headerBytes = 16;
-/** Words of a line of the processor's caches. */
+/** Number of 32-bit words in a CPU cache line. */
 const lineWords = 16;
 const slabBytesMax = 1024 * 1024;
 const slabBytesMin = 64 * 1024;
-/** The most rows that are read ahead; a message between nodes has a few hundred. */
+/** Maximum number of rows prefetched at once. A peer message carries a few hundred. */
 const aheadMax = 1024;
-/** The cache has at least so many slabs, so that emptying one loses little. */
+/** Slabs are sized so that there are at least this many, and evicting one loses little. */
 const slabsMin = 16;
 
 /** One piece of memory in two views: words for header fields, bytes for keys and rows. */
@@ -40,14 +39,14 @@ interface Slab {
   readonly memory: ArrayBufferLike;
   readonly bytes: Buffer;
   readonly words: Uint32Array;
-  /** The bytes of entries that can be found and have a row. */
+  /** Total size of the entries that are still indexed and have a non-empty row. */
   liveBytes: number;
 }
 
 export class RecordCache {
   readonly #bytesMax: number;
   readonly #slabBytes: number;
-  /** log2 of the number of places in a slab. */
+  /** log2 of the number of addresses in a slab. */
   readonly #slabShift: number;
   readonly #slabs: Slab[] = [];
   /** Slab numbers, oldest first. */
@@ -56,10 +55,11 @@ export class RecordCache {
   #fill = 0;
   readonly #index = new PlaceIndex();
   readonly #long = new LongRows();
-  /** The places of rows that are about to be used. */
+  /** Scratch space for the addresses of rows being prefetched. */
   readonly #ahead = new Uint32Array(aheadMax);
   /**
-   * The key found last, because a write follows a read of the same key. Invalid once cells move.
+   * Memoizes the last lookup, because a write usually follows a read of the same key. Cleared when
+   * index cells move.
    */
   #lastKey: Buffer | undefined;
   #lastCell = -1;
@@ -76,12 +76,15 @@ export class RecordCache {
     return this.#index.count + this.#long.count;
   }
 
-  /** The memory of slabs, index and long rows. */
+  /** Memory used by the slabs, the index and large rows. */
   get bytes(): number {
     return this.#slabs.length * this.#slabBytes + this.#index.bytes + this.#long.bytes;
   }
 
-  /** The row as a view; empty if the key is known to be absent, undefined if nothing is known. */
+  /**
+   * Returns a view of the row, an empty buffer if the key is known to be absent, or undefined on a
+   * cache miss.
+   */
   get(hash: number, key: Buffer): Buffer | undefined {
     const cell = this.#find(hash, key);
     if (cell >= 0) return this.#touch(this.#index.placeAt(cell));
@@ -89,7 +92,7 @@ export class RecordCache {
     return long?.key.equals(key) === true ? touched(long) : undefined;
   }
 
-  /** As `get`, for a client's key, without making its storage key. */
+  /** Like `get`, but takes a client key and avoids building the storage key. */
   getOf(hash: number, db: number, key: Buffer): Buffer | undefined {
     const index = this.#index;
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
@@ -103,7 +106,7 @@ export class RecordCache {
     return long && isKeyOf(long.key, 0, long.key.length, db, key) ? touched(long) : undefined;
   }
 
-  /** The row at this place; it gets a second chance from now on. */
+  /** Returns the row at this address and marks it as recently used. */
   #touch(place: number): Buffer {
     const { memory, words } = this.#slabOf(place);
     const word = this.#wordOf(place);
@@ -113,8 +116,8 @@ export class RecordCache {
   }
 
   /**
-   * Reads the rows with these hashes ahead (base/prefetch.ts). Short rows are read to their end,
-   * because the checksum there is needed when they are replaced.
+   * Loads the rows with these hashes into the CPU cache (base/prefetch.ts). Short rows are loaded
+   * in full, because replacing a row needs its trailing checksum.
    */
   prefetch(hashes: Uint32Array): void {
     const places = this.#ahead;
@@ -133,7 +136,7 @@ export class RecordCache {
     fetched(sum);
   }
 
-  /** A long row is kept as it is, so it has memory of its own and does not change any more. */
+  /** Caches a row. A large row is not copied, so it must own its memory and never be modified. */
   put(hash: number, key: Buffer, row: Buffer): void {
     const length = headerBytes + key.length + row.length;
     const cell = this.#find(hash, key);
@@ -183,7 +186,7 @@ export class RecordCache {
     while (this.bytes > this.#bytesMax && this.#slabs.length > 2) this.#dropSlab();
   }
 
-  /** Gives up the slab with the highest number, so that the others keep theirs. */
+  /** Frees the highest-numbered slab, so that the other slab numbers stay valid. */
   #dropSlab(): void {
     const last = this.#slabs.length - 1;
     if (this.#order.at(-1) === last) {
@@ -243,7 +246,10 @@ export class RecordCache {
     return place;
   }
 
-  /** Begins a new slab: one that is nearly dead, else a fresh one, else the oldest, emptied. */
+  /**
+   * Starts a new slab. Prefers reusing a mostly dead slab, then allocating one, then evicting the
+   * oldest.
+   */
   #turn(): void {
     this.#endNewest();
     const sparseBytes = this.#slabBytes / 4;
@@ -268,19 +274,19 @@ export class RecordCache {
     return this.bytes + this.#slabBytes <= this.#bytesMax || this.#slabs.length < 2;
   }
 
-  /** A length of 0 behind the last entry. */
+  /** Terminates the newest slab by writing a zero length after its last entry. */
   #endNewest(): void {
     const newest = this.#slabs[this.#order.at(-1) ?? -1];
     if (newest !== undefined && this.#fill < this.#slabBytes) newest.words[this.#fill / 4] = 0;
   }
 
   /**
-   * Takes the slab's entries out of the index; returns copies of those worth a second chance, or of
-   * all that live.
+   * Removes a slab's entries from the index. Returns copies of the recently read entries, plus all
+   * live entries if `keepLive` is set.
    */
   #evict(victim: number, keepsLiving: boolean): Buffer[] {
     const slab = this.#slabs[victim];
-    assert(slab !== undefined, 'the victim exists');
+    assert(slab !== undefined, 'the slab to evict must exist');
     const { bytes, words } = slab;
     const kept: Buffer[] = [];
     let keptBytes = 0;
@@ -290,7 +296,7 @@ export class RecordCache {
       if (length === 0) break;
       const place = (victim << this.#slabShift) + start / 8;
       const cell = this.#index.cellOf(words[word + 1] as number, place);
-      // Without a cell the entry is dead.
+      // An entry that is not in the index is dead.
       if (cell >= 0) {
         this.#index.removeAt(cell);
         const isWorth = words[word + 2] === 1 || (keepsLiving && liveBytesAt(words, word) > 0);
@@ -307,7 +313,7 @@ export class RecordCache {
 
   #carry(slabNumber: number, entry: Buffer): void {
     const slab = this.#slabs[slabNumber];
-    assert(slab !== undefined, 'the slab exists');
+    assert(slab !== undefined, 'the target slab must exist');
     copyInto(slab.bytes, this.#fill, entry);
     const word = this.#fill / 4;
     slab.words[word + 2] = 0;
@@ -323,7 +329,7 @@ function touched(long: LongRow): Buffer {
   return long.row;
 }
 
-/** The share of the entry at this word in what lives of its slab. */
+/** Returns the contribution of the entry at `word` to its slab's `liveBytes`. */
 function liveBytesAt(words: Uint32Array, word: number): number {
   const length = words[word] as number;
   return length > headerBytes + (words[word + 3] as number) ? padded(length) : 0;

@@ -1,11 +1,11 @@
 /**
- * An interface that receives every committed record, and all records whenever the storage is
- * scanned. The hash trees implement it (replication/antientropy/hash-trees.ts), which are on a higher floor.
+ * Observer interface for committed record changes and for the records found by a full scan. The
+ * Merkle trees implement it from a higher layer (replication/antientropy/hash-trees.ts).
  */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 
-/** Where a record lies in the hash space. */
+/** A record's position in the hash space. */
 export interface Hashed {
   readonly hash32: number;
   readonly slot: number;
@@ -13,7 +13,9 @@ export interface Hashed {
 }
 
 export interface RecordFollower {
-  /** Fills `change` with the effect of replacing one row by another; either may be missing. */
+  /**
+   * Stores in `change` the hash delta of replacing `before` with `row`. Either row may be absent.
+   */
   weigh(
     change: Hash64,
     key: Buffer,
@@ -21,15 +23,15 @@ export interface RecordFollower {
     row: Buffer | undefined,
     flushStamp: Stamp,
   ): void;
-  /** The change is committed. */
+  /** Called with the hash delta once the change is committed. */
   committed(place: Hashed, change: Hash64): void;
-  /** A flush of these databases is committed. */
+  /** Called when a flush of these databases is committed. */
   flushed(dbs: readonly number[]): void;
-  /** The counts may be wrong until the next census has ended. */
+  /** Marks the observer's state as unreliable until the next recount scan completes. */
   doubt(): void;
-  /** Called in the turn in which a snapshot is taken, while no batch is in flight. */
+  /** Called in the tick in which the recount takes its snapshot, while no batch is in flight. */
   beginCensus(): void;
-  /** The snapshot has this sound row. */
+  /** Called for each intact row in the recount's snapshot. */
   found(place: Hashed, key: Buffer, row: Buffer, flushStamp: Stamp): void;
   endCensus(): void;
 }

@@ -1,9 +1,12 @@
-/** New rows of several keys that are to be committed together or not at all. */
+/** Collects rows of several keys for an atomic commit. */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { Change, TallyChange } from '../../engine/batch-row.ts';
 import type { Place } from '../../records/place.ts';
 
-/** Takes the new row of a key (empty: none) with all that changes in the same batch. */
+/**
+ * Accepts a key's new row (empty for a delete) and the related changes that must commit in the same
+ * batch.
+ */
 export interface RowSink<T> {
   write(
     place: Place,
@@ -23,7 +26,7 @@ export interface RowWrite {
   readonly change: Hash64;
 }
 
-/** Collects what `Rows.writeAll` commits. */
+/** Buffers row writes until `RowStore.writeAll` commits them. */
 export class RowBatch implements RowSink<void> {
   readonly writes: RowWrite[] = [];
   readonly changes: Change[] = [];

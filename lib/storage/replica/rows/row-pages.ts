@@ -1,6 +1,6 @@
 /**
- * Reads stored rows page by page, each with a cursor of its own: what is done with a page may wait
- * for other nodes, and the storage cannot open its engine again while a cursor is open
+ * Pages through stored rows with a new cursor for each page. Processing a page may wait for other
+ * nodes, and an open cursor would prevent the engine from being reopened
  * (storage/engine/log/renewed-engine.ts).
  */
 import { justAbove } from '../../engine/keys.ts';
@@ -9,14 +9,14 @@ import type { Store } from '../../engine/store.ts';
 
 export interface RowPage {
   readonly rows: readonly Put[];
-  /** The range has no more. False: it may have. */
+  /** True if the range is exhausted. False does not guarantee that more rows follow. */
   readonly isLast: boolean;
 }
 
-/** A page ends early with so many bytes of rows. */
+/** A page ends early once its rows reach this size. */
 const pageBytes = 64 * 1024;
 
-/** The first rows of a range. */
+/** Reads up to `count` rows from the start of a range. */
 export async function readPage(store: Store, range: Range, count: number): Promise<RowPage> {
   const cursor = store.cursor(range);
   const rows: Put[] = [];
@@ -35,7 +35,7 @@ export async function readPage(store: Store, range: Range, count: number): Promi
   }
 }
 
-/** All rows of a range, so many at a time. The last page may be empty. */
+/** Yields all rows of a range in pages of up to `count`. The last page may be empty. */
 export async function* pagesOf(
   store: Store,
   range: Range,

@@ -1,4 +1,4 @@
-/** Reads a row from the storage, where it is not in memory (rows.ts). */
+/** Reads rows from storage after a cache miss (rows.ts). */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { isLater, type Later, nothing } from '../../../base/later.ts';
@@ -6,8 +6,8 @@ import type { Store } from '../../engine/store.ts';
 import type { Place } from '../../records/place.ts';
 
 /**
- * read, read-past      remembers that there is nothing
- * read-past, overwrite a corrupt row counts as nothing
+ * How a row is accessed. `read` and `read-past` cache the absence of a key. `read-past` and
+ * `overwrite` treat a corrupt row as absent instead of failing.
  */
 export type Access = 'read' | 'read-past' | 'change' | 'overwrite';
 
@@ -31,9 +31,9 @@ function passCorrupt(error: unknown): 'corrupt' {
 }
 
 /**
- * Reads a row that a unit has come upon, in the same turn, from a slow disk too: a unit that uses
- * many would run again for each that is late. Empty: there is none; undefined: the storage is being
- * opened, or it is corrupt.
+ * Reads a row synchronously, even from a slow disk, because a transaction would have to rerun for
+ * every asynchronous read. Returns an empty buffer if the key is absent, or undefined if the row is
+ * corrupt or storage is reopening.
  */
 export function readNow(store: Store, { storageKey }: Place): Buffer | undefined {
   try {

@@ -1,9 +1,9 @@
 /**
- * Finds the newest row of a key, in the overlay, the cache or the storage, and replaces it. Each
- * use of a row is one step in the key's order, within one turn.
+ * Reads and replaces the latest row of a key, checking the uncommitted overlay, the cache and
+ * storage. Operations on a key are serialized, and each accesses the row within one tick.
  *
- * A step on a long row waits until that is committed. Else a hundred small requests that each write
- * it anew would hold a hundred copies, and all other writes would wait for the disk behind those.
+ * An operation on a large row waits for the previous version to commit. Otherwise a hundred small
+ * updates would queue a hundred copies of the row and delay all other writes.
  */
 import { borrowedBytesMax, emptyBytes, unborrowed } from '../../../base/bytes.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
@@ -24,8 +24,9 @@ import { type Access, load, readNow } from './row-reads.ts';
 import { clusterDatabase, type SlotCounts } from './slot-counts.ts';
 
 /**
- * The row is a view for this turn. `pending`: its commit, if that is under way. `corrupt`: the
- * corrupt row that is there and counts as none; empty if the engine itself cannot read it.
+ * Receives a key's row as a view valid for this tick. `pending` is set if the row is uncommitted.
+ * `corrupt` holds a corrupt row that is being treated as absent, and is empty if the engine could
+ * not read it.
  */
 export type Use<T> = (
   row: Buffer | undefined,
@@ -33,7 +34,7 @@ export type Use<T> = (
   corrupt: Buffer | undefined,
 ) => T;
 
-/** The result of a decision, and the row whose commit the result waits for. */
+/** An operation's result, and the write that must commit before the result is returned. */
 export interface Step<T> {
   readonly pending: Pending | undefined;
   readonly result: T;
@@ -43,17 +44,19 @@ export interface RowsOptions {
   readonly filter: KeyFilter;
   readonly cacheBytes: number;
   readonly follower?: RecordFollower | undefined;
-  /** Set if the node shows itself as a Redis Cluster. */
+  /** Set if the node emulates Redis Cluster. */
   readonly slotCounts?: SlotCounts | undefined;
 }
 
 /**
- * Finds the newest row of a key, committed or not. Empty: there is none; undefined: it is not in
- * memory.
+ * Returns a key's latest row, committed or not. Returns an empty buffer if the key is absent, or
+ * undefined if the row is not in memory.
  */
 export type FindRow = (place: Place) => Buffer | undefined;
 
-/** The memory of the lists of elements, beside that of the cache. */
+/**
+ * Memory for the element name cache, as a fraction of the record cache size and in addition to it.
+ */
 export const listsShare: number = 1 / 16;
 
 export class Rows implements RowSink<Pending> {
@@ -69,7 +72,7 @@ export class Rows implements RowSink<Pending> {
   readonly #slotCounts: SlotCounts | undefined;
   /** Called when the newest row of an element is committed. */
   onElementCommitted: (element: Place) => void = nothing;
-  /** Called with each row of several that are stored, because many may take long. */
+  /** Called for each row of a large batch, so that the node can keep sending heartbeats. */
   goesOn: () => void = nothing;
 
   constructor(store: Store, { filter, cacheBytes, follower, slotCounts }: RowsOptions) {
@@ -86,30 +89,30 @@ export class Rows implements RowSink<Pending> {
     return this.#cache.bytes;
   }
 
-  /** Whether the filter should be made anew, by a census. */
+  /** True if the Bloom filter should be rebuilt by a recount scan. */
   get isFilterWorn(): boolean {
     return this.#filter.isWorn(this.#store.records);
   }
 
-  /** Calls back once no step waits for the disk to read its row. */
+  /** Calls `run` once no operation is waiting for a disk read. */
   onIdle(run: () => void): void {
     this.#queue.onIdle(run);
   }
 
-  /** Settles once every change that has begun is committed, as firmly as `sync` makes it. */
+  /** Resolves once all changes started so far are committed and synced. */
   settled(): Later<void> {
     return after(this.#queue.settled(), () => this.#store.sync());
   }
 
-  /** Reads the rows with these hashes ahead. */
+  /** Loads the cached rows with these hashes into the CPU cache. */
   prefetch(hashes: Uint32Array): void {
     this.#cache.prefetch(hashes);
   }
 
   /**
-   * The newest committed row if it is in memory, as a view for this turn; empty if there is none,
-   * undefined if `read` must be asked, as where an earlier step holds the key. Does not wait for a
-   * row that is being written.
+   * Returns the latest committed row if it is in memory, as a view valid for this tick. Returns an
+   * empty buffer if the key is absent, or undefined if the caller must use `read`, for example
+   * because the key is locked. Never waits for an in-flight write.
    */
   glance(place: Place): Buffer | undefined {
     if (!this.#queue.idle && this.#queue.isHeld(place.id)) return undefined;
@@ -121,8 +124,8 @@ export class Rows implements RowSink<Pending> {
   }
 
   /**
-   * As `glance`, for the rows of all elements of a key, in the order of the storage. undefined if
-   * the key has no short list, or one of them is not in memory.
+   * Returns all committed element rows of a collection from memory, in storage order. Returns
+   * undefined unless the collection is small and all its names and rows are cached.
    */
   glanceElements(head: Place): readonly Put[] | undefined {
     const places = this.lists.placesOf(head);
@@ -135,7 +138,10 @@ export class Rows implements RowSink<Pending> {
     return places && found;
   }
 
-  /** As `glance`, for a client's key without a place, and only from the cache. */
+  /**
+   * Looks up a committed row by client key in the record cache only. Returns undefined on a miss,
+   * or if an operation on the key may be pending.
+   */
   cached(hash32: number, db: number, key: Buffer): Buffer | undefined {
     if (!this.#queue.idle) return undefined;
     if (!this.#overlay.isEmpty && this.#overlay.hasHash(hash32)) return undefined;
@@ -143,8 +149,9 @@ export class Rows implements RowSink<Pending> {
   }
 
   /**
-   * The newest row, committed or not, for a change in this turn; empty if there is none. undefined
-   * if it is not in memory or earlier steps wait for the key; then use `change`.
+   * Returns the latest row, committed or not, for an update in this tick. Returns an empty buffer
+   * if the key is absent. Returns undefined if the row is not in memory or operations are queued;
+   * use `change` then.
    */
   atHand(place: Place): Buffer | undefined {
     return this.#queue.idle ? this.#inMemory(place) : undefined;
@@ -157,33 +164,36 @@ export class Rows implements RowSink<Pending> {
     return row ?? (!place.isNew && this.#filter.mayHold(place) ? undefined : emptyBytes);
   }
 
-  /** No earlier step waits for its row. */
+  /** True if no earlier operation has locked the key. */
   #isFree(place: Place): boolean {
     return this.#queue.idle || !this.#queue.isHeld(place.id);
   }
 
-  /** Whether a step would wait for the commit of a long row. */
+  /** True if an operation on this key would have to wait for a large row to commit. */
   isBusy(place: Place): boolean {
     return isLong(this.pendingOf(place));
   }
 
-  /** As `together` does for its keys, if this one is in memory or an element. */
+  /**
+   * Returns an unlocked key's latest row from memory. Element rows are read from disk synchronously
+   * if needed.
+   */
   readonly find: FindRow = (place) => {
     if (!this.#isFree(place)) return undefined;
     return this.#inMemory(place) ?? (place.isElement ? readNow(this.#store, place) : undefined);
   };
 
-  /** Some recent row of a key, out of turn and as a copy; see `readNow`. */
+  /** Returns a copy of a recent row, bypassing the per-key queue. See `readRowSync`. */
   peek(place: Place): Buffer | undefined {
     const row = this.#inMemory(place);
     return row === undefined ? readNow(this.#store, place) : unborrowed(row);
   }
 
   /**
-   * Runs `body` in one turn, once the rows of these keys are in memory and no earlier step on them
-   * waits for the disk. What it returns is not waited for. `find` answers for other keys too, if
-   * their rows happen to be in memory, and for elements. `isReady`: false if `body` is going to
-   * wait, for which it needs the turns of the keys. `goesOn`: as in `KeyQueue.run`.
+   * Runs `body` in a single tick once these keys are unlocked and their rows are in memory. `find`
+   * also serves elements and any other key that is in memory. `isReady` must return false if `body`
+   * will wait, because the keys must then be locked; otherwise its result is not awaited. See
+   * `KeyQueue.run` for `isContinuation`.
    */
   together<T>(
     places: readonly Place[],
@@ -197,7 +207,7 @@ export class Rows implements RowSink<Pending> {
     const known: FindRow = (place) =>
       this.#isFree(place) && !this.isBusy(place) ? this.#inMemory(place) : undefined;
     if (places.every((place) => known(place) !== undefined) && isReady(known)) return body(find);
-    // Always in one order, so that two units never wait for each other.
+    // Lock keys in sorted order so that transactions cannot deadlock.
     const unique = new Map(places.map((place) => [place.id, place]));
     const sorted = [...unique.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     const run = (held: ReadonlyMap<string, Buffer>): T =>
@@ -208,7 +218,7 @@ export class Rows implements RowSink<Pending> {
     return this.#hold(sorted, new Map(), run, goesOn);
   }
 
-  /** Takes the turns of the keys one after the other, and keeps a copy of each row. */
+  /** Locks the keys one at a time and saves a copy of each row. */
   #hold<T>(
     places: readonly Place[],
     held: Map<string, Buffer>,
@@ -217,43 +227,44 @@ export class Rows implements RowSink<Pending> {
   ): Later<T> {
     const place = places[held.size];
     if (place === undefined) return body(held);
-    // A Later that `use` returns keeps the key until it has settled, and is its own answer.
+    // If the callback returns a promise, the key stays locked until it settles, and its value
+    // becomes the result.
     const take = (row: Buffer | undefined): Later<T> => {
       if (held.size >= longMin) this.goesOn();
       held.set(place.id, row === undefined ? emptyBytes : unborrowed(row));
       const next = (): Later<T> => this.#hold(places, held, body, goesOn);
-      // Each key in memory goes deeper into the stack.
+      // Cached keys recurse synchronously, so unwind the stack periodically.
       return held.size % depthMax === 0 ? Promise.resolve().then(next) : next();
     };
     return this.#use(place, 'read', take, goesOn) as Later<T>;
   }
 
-  /** Nothing waits for its commit. */
+  /** True if there are no uncommitted rows. */
   get isCommitted(): boolean {
     return this.#overlay.isEmpty;
   }
 
-  /** The rows of the elements of a key that are not committed yet. */
+  /** Returns the uncommitted element rows of a collection. */
   pendingElementsOf(head: Place): readonly Pending[] {
     return this.#overlay.elementsOf(head);
   }
 
-  /** See `KeyFilter`. */
+  /** See `KeyBloomFilter`. */
   get mayHoldAnyElements(): boolean {
     return this.#filter.mayHoldAnyElements;
   }
 
-  /** False if the storage certainly holds no element of the key. */
+  /** Returns false only if the key definitely has no stored elements. */
   mayHoldElements(head: Place): boolean {
     return this.#filter.mayHoldElements(head) && this.lists.countOf(head) !== 0;
   }
 
-  /** The commit that the newest row of a key waits for, if it is under way. */
+  /** Returns the key's latest uncommitted write, if any. */
   pendingOf(place: Place): Pending | undefined {
     return this.#overlay.isEmpty ? undefined : this.#overlay.get(place);
   }
 
-  /** `look` sees the newest row; its answer comes once that row is committed. */
+  /** Calls `inspect` with the latest row, and returns its result once that row is committed. */
   read<T>(
     place: Place,
     look: (row: Buffer | undefined) => T,
@@ -273,8 +284,8 @@ export class Rows implements RowSink<Pending> {
   }
 
   /**
-   * Runs `decide` with the newest row, now or in its turn, and never twice. The result comes once
-   * the row that it names is committed.
+   * Runs `execute` exactly once with the latest row, as soon as the key is free. Returns its result
+   * after the write that it refers to has committed.
    */
   change<T>(place: Place, access: 'change' | 'overwrite', decide: Use<Later<Step<T>>>): Later<T> {
     return after(this.#use(place, access, decide) as Later<Step<T>>, resultOf);
@@ -289,9 +300,9 @@ export class Rows implements RowSink<Pending> {
   }
 
   /**
-   * Makes `row` (empty: none) the newest of its key, with all changes in the same batch. `isNew`:
-   * the key had no row. The previous row is invalid from now on. `change`: the follower's change
-   * for this row.
+   * Submits `row` (empty for a delete) and its related changes in one batch, invalidating any view
+   * of the previous row. `isNew` means that the key had no row. `change` is the hash delta for the
+   * observer.
    */
   write(
     place: Place,
@@ -308,7 +319,7 @@ export class Rows implements RowSink<Pending> {
     return pending;
   }
 
-  /** The same for several keys: all of them are committed, or none. */
+  /** Like `write`, but commits the rows of several keys atomically. */
   writeAll({ writes, changes, tallies }: RowBatch): Later<void> {
     if (writes.length === 0) return undefined;
     const goesOn = writes.length < longMin ? nothing : this.goesOn;
@@ -331,7 +342,8 @@ export class Rows implements RowSink<Pending> {
       done.confirm();
     };
     this.#store.writeFor({ settle: settled, fail: failed }, changes, tallies);
-    // Only now: the rows that are replaced may lie where the cache puts the new ones.
+    // Update the cache last, because it may overwrite the previous rows that the store has just
+    // read.
     for (const pending of done.pending ? pendings : []) {
       goesOn();
       this.#makeNewest(pending);
@@ -339,12 +351,14 @@ export class Rows implements RowSink<Pending> {
     return done;
   }
 
-  /** See `Store`. */
+  /** See `Store.atomically`. */
   asOne<T>(write: () => T): T {
     return this.#store.asOne(write);
   }
 
-  /** The first row of a key or an element is about to be handed to the storage. */
+  /**
+   * Adds a new key or element to the Bloom filter and name cache before its first row is submitted.
+   */
   #comes(place: Place, row: Buffer): void {
     if (place.isElement) {
       if (!this.#filter.mayHoldElements(place)) this.lists.begin(headPlaceOf(place));
@@ -364,7 +378,7 @@ export class Rows implements RowSink<Pending> {
     this.#cache.put(place.memoryHash, place.storageKey, row);
   }
 
-  /** A commit failed: drops all uncommitted rows. */
+  /** Drops all uncommitted rows after a failed commit. */
   takeBack(): void {
     this.lists.clear();
     for (const { place } of this.#overlay.clear()) {
@@ -372,7 +386,9 @@ export class Rows implements RowSink<Pending> {
     }
   }
 
-  /** The row is corrupt on the disk, which a sound one in the cache would hide from its repair. */
+  /**
+   * Evicts a row that is corrupt on disk. An intact cached copy would otherwise prevent its repair.
+   */
   uncache({ memoryHash, storageKey }: Place): void {
     this.#cache.remove(memoryHash, storageKey);
   }
@@ -426,7 +442,7 @@ export class Rows implements RowSink<Pending> {
   }
 }
 
-/** Keys that are taken in one go. */
+/** Maximum number of keys locked recursively before the stack is unwound. */
 const depthMax = 100;
 
 const noChange: Hash64 = { low: 0, high: 0 };

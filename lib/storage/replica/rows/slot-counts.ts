@@ -1,13 +1,12 @@
 /**
- * Counts the keys of each slot of database 0, for a node that shows itself as a Redis Cluster:
- * there DBSIZE and COUNTKEYSINSLOT need counts for slots, and the tallies of the storage are for
- * databases.
+ * Counts the keys in each slot of database 0. DBSIZE and COUNTKEYSINSLOT need this when the node
+ * emulates Redis Cluster, because the persistent counters are only per database.
  *
- * The counts are not stored. A census counts the rows of a snapshot, after every open and whenever
- * the tallies are recounted; writes committed meanwhile are added both to the census and to the
- * counts in force. This is exact because a snapshot is taken while no batch is in flight (see
- * storage/engine/self-check.ts), in the turn in which the census begins: a batch is in the snapshot, or is
- * committed after it, never both.
+ * Slot counts are not stored. They are rebuilt from a snapshot by the recount scan, after every
+ * open and whenever the counters are recomputed. Writes that commit during the scan update both the
+ * current and the new counts. The result is exact because the snapshot is taken in the tick in
+ * which the recount starts, with no batch in flight (storage/engine/self-check.ts): each batch is
+ * either in the snapshot or committed after it.
  */
 
 import type { SlotSet } from '../../../model/ring/slot-set.ts';
@@ -31,13 +30,16 @@ export interface SlotCount {
 
 export class SlotCounts {
   #counts = noCounts();
-  /** The counts of a running census, with the writes committed since it began. */
+  /** The counts being built by a running recount, including writes committed since it started. */
   #census: Counts | undefined;
-  /** Whether a flush has hidden everything that the census still finds. */
+  /**
+   * True if the database was flushed during the recount, so the rest of its snapshot must be
+   * ignored.
+   */
   #flushed = false;
   #complete = false;
 
-  /** Whether a census has counted everything. */
+  /** True once the first recount has finished. */
   get complete(): boolean {
     return this.#complete;
   }
@@ -56,7 +58,7 @@ export class SlotCounts {
     return { keys, expires };
   }
 
-  /** A row of the slot was committed with these changes of the tallies. */
+  /** Applies the counter changes of a committed row to its slot. */
   committed(slot: number, changes: readonly TallyChange[]): void {
     for (const change of changes) {
       if ('reset' in change) continue;
@@ -67,7 +69,7 @@ export class SlotCounts {
     }
   }
 
-  /** A flush of the database was committed. */
+  /** Resets the counts after a flush of database 0 has committed. */
   flushed(): void {
     this.#counts = noCounts();
     if (this.#census === undefined) return;
@@ -80,7 +82,7 @@ export class SlotCounts {
     this.#flushed = false;
   }
 
-  /** The census has found a record of the database. */
+  /** Counts a record of database 0 found by the recount scan. */
   found(slot: number, standing: Standing | undefined): void {
     if (this.#census === undefined || this.#flushed) return;
     if (standing === 'live' || standing === 'expiring') add(this.#census.keys, slot, 1);
