@@ -1,40 +1,44 @@
 /**
- * Redynamo inside another program: for the tests of an application, or as a store embedded in one.
- * Nothing here concerns the process: no signal is caught, nothing is printed, nothing exits.
+ * The embedding API, which runs Redynamo inside another program, for application tests or as an
+ * embedded store. It does not affect the host process: it installs no signal handlers, prints
+ * nothing and never exits.
  */
 import { ConfReader } from './server/config/conf-reader.ts';
 import { Config, ConfigError, directiveOf } from './server/config/config.ts';
 import { launch } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 
-/** Several words of one directive, as `quorum` has them, are a list or one text. */
+/** A directive with several arguments, such as `quorum`, takes an array or a single string. */
 export type DirectiveValue = string | number | boolean | readonly (string | number)[];
 
-/** The configuration by the names that the directives have in a file; `true` is `yes`. */
+/** Configuration directives, named as in a configuration file. `true` means `yes`. */
 export interface Directives {
-  /** For clients; 0 takes any free one. */
+  /** The client port. 0 selects any free port. */
   readonly port?: number;
-  /** The data directory, made if it is not there. One node at a time. */
+  /** The data directory, created if it is missing. Only one node may use it at a time. */
   readonly dir?: string;
-  /** A file for the log, or `/dev/stdout`. Without it nothing is logged. */
+  /** The log file, or `/dev/stdout`. Logging is disabled by default. */
   readonly logfile?: string;
   readonly [directive: string]: DirectiveValue | undefined;
 }
 
 export interface RedynamoNode {
-  /** Where clients connect. */
+  /** The port for client connections. */
   readonly port: number;
-  /** Where other nodes connect; their `seeds` name it. */
+  /** The port for connections from other nodes, to be listed in their `seeds`. */
   readonly peerPort: number;
-  /** Sends the replies that are due, and leaves everything on the disk. May be called again. */
+  /**
+   * Sends pending replies, syncs all data to disk and stops the node. Safe to call more than once.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * Resolves once clients are served; rejects with an Error whose message says what is wrong.
+ * Starts a node. Resolves once it is serving clients, or rejects with an Error that describes the
+ * problem.
  *
  *     const node = await start({ port: 0, dir: 'data' });
- *     // ... any Redis client, at node.port ...
+ *     // ... connect any Redis client to node.port ...
  *     await node.stop();
  */
 export async function start(directives: Directives = {}): Promise<RedynamoNode> {
@@ -58,10 +62,12 @@ export async function start(directives: Directives = {}): Promise<RedynamoNode> 
       await node.stop();
       log.close();
     };
-    /** For a stop that no caller awaits. */
+    /** Stops the node when there is no caller to await it, and logs any failure. */
     const end = (reason: string): void => {
       log.notice('stopping', { reason });
-      stop().catch((error: unknown) => log.warning('no clean stop', { error: String(error) }));
+      stop().catch((error: unknown) =>
+        log.warning('failed to stop cleanly', { error: String(error) }),
+      );
     };
     return {
       port: node.port,
@@ -76,18 +82,21 @@ export async function start(directives: Directives = {}): Promise<RedynamoNode> 
   }
 }
 
-/** Of `user` a file has a line for each: here those are the texts of an array. */
+/** Splits an array into separate lines for a repeatable directive such as `user`. */
 function linesOf(name: string, words: readonly string[]): readonly (readonly string[])[] {
   const isOfLines = directiveOf(name)?.lines === true && words[0]?.includes(' ') === true;
   return isOfLines ? words.map((line) => [line]) : [words];
 }
 
-/** Programs without types hand over anything: null, a URL, a Buffer. */
+/**
+ * Converts a value to arguments. Checks its type, since JavaScript callers may pass null, a URL or
+ * a Buffer.
+ */
 function wordsOf(name: string, value: DirectiveValue): readonly string[] {
   const words = [value].flat();
   const isText = words.every((word) => /string|number|boolean/.test(typeof word));
   if (!isText) {
-    const expected = 'must be text, a number, true, false, or an array of text and numbers';
+    const expected = 'must be a string, a number, a boolean, or an array of strings and numbers';
     throw new ConfigError(`bad value for '${name}': ${expected}`);
   }
   return words.map((word) => (typeof word === 'boolean' ? (word ? 'yes' : 'no') : String(word)));

@@ -1,6 +1,6 @@
 /**
- * `redynamo [file.conf] [--directive value ...]`: one node and the process around it. Whatever the
- * process has to do with its surroundings is here and in `launch/`: arguments, signals, exit codes.
+ * Runs one node as a process: `redynamo [file.conf] [--directive value ...]`. Arguments, signals
+ * and exit codes are handled here and in `launch/`.
  */
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
@@ -24,26 +24,27 @@ import { openLog } from './server/launch/log.ts';
 import { tellServiceManager } from './server/launch/service-manager.ts';
 import type { Answers } from './server/launch/signals.ts';
 
-// Little outlives a collection of young objects, so threads that help with it cost more than they
-// do: a ring on one machine takes a tenth less of its processors without them.
+// Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
+// reduces the CPU use of a ring on one machine by about 10%.
 setFlagsFromString('--no-parallel-scavenge');
 // Once a burst of requests has survived a scavenge, V8 allocates such objects in the old generation
 // (pretenuring), where dead ones keep young ones alive: a scavenge then takes eight times as long.
 setFlagsFromString('--no-allocation-site-pretenuring');
-// On a machine with much memory V8 lets its heap grow to four times what lives before it collects
-// all garbage. With collections coming and going in memory, that is far beyond `cache-bytes`.
+// On a machine with plenty of memory, V8 lets the heap grow to four times the live data before a
+// full GC. As collections are loaded and evicted, that would far exceed `cache-bytes`.
 setFlagsFromString('--heap-growing-percent=60');
-// A request passes through many small functions. When V8 may compile twice as many of them into one
-// as it does by itself, commands on collections take a tenth less processor time.
+// A request passes through many small functions. Doubling V8's inlining budget reduces the CPU time
+// of collection commands by about 10%.
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
-// V8 keeps what it has compiled, for the case that the same source comes again: 3 KB and more of
-// each Lua script, long after the node has forgotten it.
+// V8's compilation cache would retain 3 KB or more per Lua script long after the script is evicted.
 setFlagsFromString('--no-compilation-cache');
 
-/** A clean stop that takes longer is cut short. Docker kills after ten seconds. */
+/** Time limit for a clean shutdown. Docker kills the process after ten seconds. */
 const stopTimeoutMs = 9000;
 
-/** That of `logfile`. Where there is one, standard error may lead nowhere. */
+/**
+ * Set if `logfile` is configured. Fatal errors are logged there too, since stderr may be discarded.
+ */
 let fileLog: Log | undefined;
 
 function help(): string {
@@ -106,7 +107,7 @@ async function serve(
     log.notice('stopping', { reason });
     tellServiceManager('STOPPING=1', log);
     setTimeout(() => {
-      log.warning('the clean stop took too long');
+      log.warning('clean shutdown timed out; exiting');
       process.exit(1);
     }, stopTimeoutMs);
     const stopped = node === undefined ? Promise.resolve() : node.stop();
@@ -117,19 +118,22 @@ async function serve(
   };
   answerSignals({
     stop,
-    log: (signal) => log.notice('goes on, with the log file opened anew', { signal }),
+    log: (signal) => log.notice('reopening the log file', { signal }),
     ignore: () => {},
   });
 
   const ends = { shutdown: () => stop('SHUTDOWN'), failed: fail };
   node = await launch(config, log, ends, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });
-  if (log.fault !== undefined) complain(`log lines have to wait: ${log.fault.message}`);
+  if (log.fault !== undefined)
+    complain(`cannot write to the log; buffering log lines: ${log.fault.message}`);
   tellServiceManager('READY=1', log);
   report({});
 }
 
-/** Expected failures are one line for the operator; anything else comes with its stack. */
+/**
+ * Reports a fatal error and exits. Expected errors print one line; others include a stack trace.
+ */
 function fail(error: unknown): never {
   const expected =
     error instanceof ConfigError ||
@@ -139,7 +143,7 @@ function fail(error: unknown): never {
     (error instanceof Error && 'syscall' in error);
   const text = error instanceof Error ? (expected ? error.message : error.stack) : String(error);
   complain(text ?? '');
-  fileLog?.warning('the server ends', { reason: text });
+  fileLog?.warning('exiting after a fatal error', { reason: text });
   report({ fault: text ?? '' });
   process.exit(1);
 }
@@ -149,7 +153,7 @@ function complain(text: string): void {
 }
 
 export function run(args: readonly string[], answerSignals: (answers: Answers) => void): void {
-  // It may be on a full disk too, or closed.
+  // Ignore write errors: stderr may be closed or on a full disk.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);

@@ -1,14 +1,15 @@
 /**
- * Encodes replies in RESP2 or RESP3. `write` copies the bytes of a reply, so a reply may hold views
- * that are valid only in this turn. Bytes returned by `take` never change and may wait in a socket
- * for any time.
+ * Encodes replies in RESP2 or RESP3. `write` copies the bytes of a reply, so a reply may contain
+ * borrowed views, which are valid only during the current tick. Buffers returned by `take` are
+ * never modified and can stay queued on a socket indefinitely.
  *
- * All writers of a server fill the same pages, one behind the other. Replies that one connection
- * gets in one turn lie side by side, so they leave as one chunk, in one socket write; ten thousand
- * idle connections hold nothing; and nothing is allocated per reply.
+ * All writers of a server append to the same pages. The replies to one connection within a tick are
+ * contiguous, so they are sent as one chunk in one socket write. Idle connections hold no buffers,
+ * and nothing is allocated per reply.
  *
- * A large aggregate is not encoded by `write`. It joins a backlog, which `take` encodes one portion
- * at a time. Its borrowed views are copied, but Buffers that own their memory must not change.
+ * `write` does not encode a large aggregate. It adds it to a backlog, which `take` encodes one
+ * portion at a time. Borrowed views in it are copied, but Buffers that own their memory must not be
+ * modified.
  */
 import {
   borrowedBytesMax,
@@ -33,15 +34,18 @@ export type Protocol = 2 | 3;
 type KindOfReply = Extract<Reply, { readonly kind: string }>;
 
 const pageBytes = 64 * 1024;
-/** Longer bulks get a chunk of their own, so that they do not cut pages into pieces. */
+/** Longer bulk strings get their own chunk so that they do not fragment the shared pages. */
 const pagedBulkBytesMax = 16 * 1024;
-/** Shorter chunks leave as one: each costs a socket as much as copying so many bytes. */
+/**
+ * Shorter chunks are coalesced: each extra chunk costs the socket as much as copying this many
+ * bytes.
+ */
 const joinedBytesMax = 4 * 1024;
-/** Mark, 20 characters of a 64-bit integer, CRLF, and some. */
+/** Space for a type byte, the 20 characters of a 64-bit integer and CRLF, rounded up. */
 const headerBytesMax = 32;
-/** Larger aggregates go to the backlog. */
+/** Larger aggregates are added to the backlog and encoded incrementally. */
 const eagerBytesMax = 4 * 1024 * 1024;
-/** How much of the backlog one call of `take` encodes. */
+/** Number of backlog bytes that one call to `take` encodes. */
 const portionBytes = 1024 * 1024;
 /** Below this average item size, the encoded reply is smaller than the objects it is made of. */
 const backloggedItemBytesMin = 64;
@@ -69,14 +73,14 @@ const nullBytes = { 2: Buffer.from('$-1\r\n'), 3: Buffer.from('_\r\n') } as cons
 const nullArrayBytes = { 2: Buffer.from('*-1\r\n'), 3: Buffer.from('_\r\n') } as const;
 const verbatimFormat = 'txt:';
 
-/** The pages that all writers of a server fill. */
+/** The output buffer shared by all reply writers of a server. */
 export class OutputPages {
   page: Buffer = Buffer.allocUnsafeSlow(pageBytes);
-  /** First free byte. */
+  /** Offset of the first free byte in `page`. */
   at = 0;
   readonly goesOn: () => void;
 
-  /** `goesOn`: called with each item of a long reply. */
+  /** `heartbeat` is called for each item of a long reply. */
   constructor(goesOn: () => void = nothing) {
     this.goesOn = goesOn;
   }
@@ -89,7 +93,7 @@ export class OutputPages {
 
 export class ReplyWriter {
   readonly #pages: OutputPages;
-  /** Whole chunks before the open piece, which is #page from #start to #end. */
+  /** Completed chunks. They precede the open chunk, which is `#page` from `#start` to `#end`. */
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
   #page: Buffer = emptyBytes;
@@ -177,7 +181,10 @@ export class ReplyWriter {
     return chunks;
   }
 
-  /** Replies of several connections lie among each other where a message goes to all of them. */
+  /**
+   * Coalesces small chunks. They arise when messages are broadcast, which interleaves the output of
+   * several connections in the shared page.
+   */
   #join(): void {
     const chunks = this.#chunks;
     this.#chunks = [];
@@ -334,7 +341,7 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /** As `#bulk`, of bytes as text. */
+  /** Like `#bulk`, for a string that holds one byte per character. */
   #text(text: string): void {
     const { length } = text;
     if (length > pagedBulkBytesMax) {
@@ -347,13 +354,13 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /** Adds bytes that never change, without a copy. */
+  /** Appends an immutable buffer as its own chunk, without copying it. */
   #addWhole(bytes: Buffer): void {
     this.#leavePage();
     this.#pushChunk(bytes);
   }
 
-  /** One line of text; CR and LF would end it early and are sent as spaces. */
+  /** Writes a single line. CR and LF would terminate it early, so they are replaced with spaces. */
   #line(mark: number, text: string): void {
     const flat = text.includes('\r') || text.includes('\n') ? text.replace(/[\r\n]/g, ' ') : text;
     const bytes = Buffer.from(flat);
@@ -364,7 +371,7 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /** Mark, decimal integer, CRLF. */
+  /** Writes a type byte, a decimal integer and CRLF. */
   #header(mark: number, value: number): void {
     this.#room(headerBytesMax);
     this.#byte(mark);
@@ -400,14 +407,14 @@ export class ReplyWriter {
     this.#copy(constant);
   }
 
-  /** The caller has made room with #room. */
+  /** The caller must have called `#reserve`. */
   #copy(bytes: Buffer): void {
     const { page, at } = this.#pages;
     copyInto(page, at, bytes);
     this.#pages.at = at + bytes.length;
   }
 
-  /** Makes sure that `bytes` can be written in one piece. */
+  /** Ensures that the page has `bytes` of contiguous space, starting a new page if necessary. */
   #room(bytes: number): void {
     const pages = this.#pages;
     if (pages.at + bytes <= pages.page.length) return;
@@ -418,7 +425,7 @@ export class ReplyWriter {
     this.#end = 0;
   }
 
-  /** Ends the open piece: it becomes a chunk. */
+  /** Completes the open chunk at the current page offset. */
   #leavePage(): void {
     this.#end = this.#pages.at;
     this.#close();
@@ -430,7 +437,7 @@ function isLarge(reply: Reply): boolean {
   return count > 0 && replyBytes(reply) > Math.max(eagerBytesMax, count * backloggedItemBytesMin);
 }
 
-/** For replies that are encoded apart from those of connections. */
+/** Pages for pre-encoded replies, which do not belong to any connection. */
 const apart = new OutputPages();
 
 function encodeWhole(reply: Reply, protocol: Protocol): Buffer {

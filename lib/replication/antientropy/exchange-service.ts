@@ -1,7 +1,7 @@
 /**
- * The side of an exchange that answers (exchange.ts). A node takes part in one exchange at a time:
- * otherwise two peers that both find it behind would send it everything twice. A refused peer tries
- * again later.
+ * The responder side of an anti-entropy exchange (exchange.ts). A node takes part in one exchange
+ * at a time; otherwise two peers could both find it out of date and send it the same records. A
+ * rejected peer retries later.
  */
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
@@ -28,14 +28,14 @@ import {
 } from './sync-messages.ts';
 import type { SyncPorts } from './sync-ports.ts';
 
-/** An answer ends after the leaf with which it exceeds this size. */
+/** No more leaves are added to a response once it exceeds this size. */
 const answerBytes = 256 * 1024;
-/** A peer that asks nothing for so long has ended the exchange, or is dead. */
+/** A peer that sends no request for this long is assumed to have finished the exchange or died. */
 const partnerMs = 2000;
 
 export class ExchangeService {
   readonly #ports: SyncPorts;
-  /** The peer that this node is asking. */
+  /** The peer of the exchange that this node initiated, if one is running. */
   asked: PeerId | undefined;
   #asker: PeerId | undefined;
   #askedAtMs = Number.NEGATIVE_INFINITY;
@@ -44,7 +44,7 @@ export class ExchangeService {
     this.#ports = ports;
   }
 
-  /** The other side of the current exchange, no matter which one began it. */
+  /** The peer of the current exchange, regardless of which side initiated it. */
   get partner(): PeerId | undefined {
     if (this.asked !== undefined) return this.asked;
     const { clock } = this.#ports.system;
@@ -123,7 +123,7 @@ export class ExchangeService {
     const handle: Handler = ({ from, body }) => {
       refuse(from);
       if (this.partner !== undefined && this.partner !== from) {
-        throw new RedisError('ERR another exchange is under way');
+        throw new RedisError('ERR another anti-entropy exchange is in progress');
       }
       this.#asker = from;
       this.#askedAtMs = this.#ports.system.clock.monotonicMs();
@@ -134,9 +134,12 @@ export class ExchangeService {
 
   #refuseOther(version: number): void {
     const { trees, ring } = this.#ports;
-    if (!trees.complete) throw new RedisError('ERR the hash trees are being rebuilt');
+    if (!trees.complete) throw new RedisError('ERR the Merkle trees are being rebuilt');
     if (version === ring.version) return;
-    throw new RedisError(`ERR layout ${version} is not the one read from, ${ring.version} is`);
+    throw new RedisError(
+      `ERR layout mismatch: the request uses layout ${version}, but this node reads from ` +
+        `layout ${ring.version}`,
+    );
   }
 }
 

@@ -1,13 +1,12 @@
 /**
- * One comparison with one peer, from the roots of the partitions that both own down to the records
- * (Dynamo 4.7). What is equal ends at its root: at rest it costs one hash for each partition. What
- * differs is merged at both sides, in whatever order, since records are merged by their algebra
- * alone; nothing is ever deleted because the other side lacks it.
+ * An anti-entropy exchange with one peer (Dynamo 4.7). Compares the Merkle trees of the partitions
+ * that both nodes own, from the roots down to individual records. A partition that is in sync costs
+ * one hash. Records that differ are merged on both sides; merging is commutative, so the order is
+ * irrelevant. A record is never deleted because the other side lacks it.
  *
- * Writes go on meanwhile, so a difference alone proves nothing. A record with a write that may
- * still be under way is left alone. A dead record that the other side lacks may be one that its
- * owners are just forgetting: it is sent only if the difference is still there at the next
- * comparison.
+ * Writes continue during the exchange, so a difference may be transient. Records whose latest write
+ * may still be in flight are skipped. A dead record that only one side has may be in the middle of
+ * being purged, so it is sent only if the next exchange finds the same difference.
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
@@ -32,32 +31,35 @@ import {
 import type { SyncPorts } from './sync-ports.ts';
 
 /**
- * clean       nothing differs
- * busy        nothing but what may be on its way
- * unfinished  something was left for the next time
- * failed      one of the two could not go on
+ * The result of an anti-entropy exchange.
+ *
+ *   clean       no differences remain
+ *   busy        only records with writes that may still be in flight differ
+ *   unfinished  some differences were deferred to the next exchange
+ *   failed      one of the two nodes could not continue
  */
 export type ExchangeEnd = 'clean' | 'busy' | 'unfinished' | 'failed';
 
-/** How many partitions are compared with one request. */
 export const partitionsAtOnce = 128;
 export const slotsAtOnce = 64;
 export const leavesAtOnce = 32;
-/** How many records are exchanged at once. */
+/** Maximum number of records synchronized concurrently. */
 const tradesAtOnce = 64;
-/** How many dead records may wait for the next comparison; further ones are sent at once. */
+/**
+ * Maximum number of dead records deferred to the next exchange. Any others are sent immediately.
+ */
 const doubtfulMax = 20_000;
 const timeoutMs = 10_000;
 
 export class Exchange {
   readonly #ports: SyncPorts;
   readonly #peer: PeerId;
-  /** Dead records that one side lacked: by key, the version of the other side. */
+  /** Hashes of the dead records that only one side had, by record id. */
   #doubtful = new Map<string, string>();
   #end: Exclude<ExchangeEnd, 'failed'> = 'clean';
   #isStopped = false;
 
-  /** One Exchange serves all comparisons with that peer, one at a time. */
+  /** One instance runs all exchanges with `peer`, one at a time. */
   constructor(ports: SyncPorts, peer: PeerId) {
     this.#ports = ports;
     this.#peer = peer;
@@ -89,7 +91,10 @@ export class Exchange {
       return this.#end;
     } catch (error) {
       if (!mayPass(error)) throw error;
-      system.log.debug('an exchange ended early', { peer: this.#peer, reason: error.message });
+      system.log.debug('anti-entropy exchange aborted', {
+        peer: this.#peer,
+        reason: error.message,
+      });
       return 'failed';
     }
   }
@@ -134,13 +139,13 @@ export class Exchange {
       const asked = left.slice(0, leavesAtOnce);
       const body = await this.#ask(syncKinds.records, encodeLeaves(version, asked));
       const offers = decodeOffers(body);
-      if (offers.length === 0) throw new CodecError('no leaf was answered');
+      if (offers.length === 0) throw new CodecError('the anti-entropy response contains no leaves');
       await this.#settleLeaves(version, asked, offers, before);
       left.splice(0, offers.length);
     }
   }
 
-  /** `offers`: the records of the peer in the first leaves. */
+  /** `summaries` lists the peer's records per leaf, and may cover only a prefix of `leaves`. */
   async #settleLeaves(
     version: number,
     leaves: readonly number[],
@@ -161,7 +166,10 @@ export class Exchange {
     await this.#tradeAll(wanted);
   }
 
-  /** Neither side has to hold all records of the leaf at once, nor to send those that are equal. */
+  /**
+   * Compares a large leaf segment by segment, so that neither side loads the whole leaf or sends
+   * segments that match.
+   */
   async #settleLarge(
     version: number,
     leaf: number,
@@ -180,7 +188,8 @@ export class Exchange {
         from = end;
         continue;
       }
-      if (theirs.end.compare(from) <= 0) throw new CodecError('no part of a leaf was answered');
+      if (theirs.end.compare(from) <= 0)
+        throw new CodecError('the anti-entropy response contains an empty key range');
       const ours = await reader.stretch({ from, to: theirs.end });
       for (const entry of ours.entries) include(sum, entry);
       await this.#tradeAll(await this.#wantedOf(ours, theirs.offer, before));
@@ -224,7 +233,7 @@ export class Exchange {
     before: ReadonlyMap<string, string>,
   ): boolean {
     if (ours !== undefined && theirs !== undefined && isSame(ours, theirs)) return false;
-    // A side with a corrupt record asks for it itself.
+    // A node repairs its own corrupt records.
     if (theirs?.isCorrupt === true) return false;
     if (ours?.isFresh === true || theirs?.isFresh === true) {
       if (this.#end === 'clean') this.#end = 'busy';
@@ -247,7 +256,7 @@ export class Exchange {
   }
 }
 
-/** The indexes at which two lists differ. */
+/** Returns the indexes at which `hashes` and `other` differ. */
 export function differing(hashes: readonly Hash64[], other: (at: number) => Hash64): number[] {
   return [...hashes.keys()].filter((at) => {
     const hash = hashes[at];

@@ -1,18 +1,19 @@
 /**
- * The hash trees by which two owners of a partition find out where they differ (Dynamo 4.7), kept
- * in memory with every commit. They cover the whole hash space, also slots of other owners:
+ * The Merkle trees that two owners of a partition compare to find their differences (Dynamo 4.7).
+ * They are kept in memory, updated on every commit, and cover all slots, including slots that this
+ * node does not own.
  *
- *   leaf    a sixteenth of a slot: the XOR of the hashes of its records (storage/records/record-hash.ts)
- *   slot    a hash over its sixteen leaves, made when it is needed
- *   root    of a partition: a hash over its slots
+ *   leaf    1/16 of a slot: the XOR of its record hashes (storage/records/record-hash.ts)
+ *   slot    a hash of the slot's 16 leaves, computed on demand
+ *   root    a hash of a partition's slots
  *
- * A leaf is a range of the storage order, so its records are found by reading a few rows; and what
- * a record adds is found by hashing the row that gives way and the one that comes, so that no
- * leaf is ever read for a write. Each database has leaves of its own, which a flush empties.
+ * A leaf is a contiguous range of storage keys, so listing its records is a short scan. A write
+ * updates its leaf by XORing in the hashes of the old and the new row, without reading the other
+ * records. Each database has its own leaves, which a flush clears.
  *
- * They are exact for the same reason as the counts in `storage/replica/rows/slot-counts.ts`, and are
- * rebuilt with them, by the scan of a snapshot. After an unclean stop or a failed commit they are
- * not `complete`, and not used, until that scan has ended.
+ * The trees are exact for the same reason as the counters in `storage/replica/rows/slot-counts.ts`,
+ * and the same snapshot scan rebuilds both. After an unclean shutdown or a failed commit they are
+ * not `complete`, and are not used until that scan finishes.
  */
 import { assert } from '../../base/assert.ts';
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
@@ -23,17 +24,17 @@ import type { Hashed, RecordFollower } from '../../storage/replica/rows/record-f
 import { addTo, LateChanges, type Leaves, leafOf, leavesOf, leavesPerSlot } from './leaves.ts';
 
 export class HashTrees implements RecordFollower {
-  /** The leaves of each database; an empty one has none. */
+  /** Leaves by database. Empty databases have no entry. */
   #leaves = new Map<number, Leaves>();
-  /** Changes that are not in the leaves yet, nor in those of the census. */
+  /** Committed changes not yet applied to `#leaves` or `#recountLeaves`. */
   readonly #late = new LateChanges();
-  /** The leaves of a running census, with the changes committed since it began. */
+  /** The leaves being rebuilt by a recount scan, including changes committed since it started. */
   #census: Map<number, Leaves> | undefined;
-  /** Databases flushed since the census began: what it still finds there does not count. */
+  /** Databases flushed since the recount scan started. Rows that it finds in them are ignored. */
   readonly #flushed = new Set<number>();
   #isKept = false;
   #complete = false;
-  /** Whether `doubt` was called since the census began. */
+  /** True if the trees were invalidated after the recount scan started. */
   #isDoubted = false;
   #hash: RecordHash | undefined;
   /** Cached hashes over the leaves of each slot. */
@@ -45,7 +46,9 @@ export class HashTrees implements RecordFollower {
   readonly #key: Hash64 = { low: 0, high: 0 };
   readonly #found: Hash64 = { low: 0, high: 0 };
 
-  /** Sets the key; call it first. `isKept`: as if `keep` were called too. */
+  /**
+   * Sets the hash key. Must be called first. `isEnabled` has the same effect as calling `enable`.
+   */
   begin(ringKey: Buffer, isKept: boolean): void {
     this.#isKept = isKept;
     this.#hash = new RecordHash(ringKey);
@@ -55,8 +58,9 @@ export class HashTrees implements RecordFollower {
   }
 
   /**
-   * Starts to maintain the trees. A ring of one does without, because there are no other copies to
-   * compare. Returns true if they were not maintained before, so that everything must be read once.
+   * Starts maintaining the trees. A single-node ring does not need them, since it has no replicas
+   * to compare. Returns true if they were disabled until now, in which case a full scan must build
+   * them.
    */
   keep(): boolean {
     const begins = !this.#isKept;
@@ -64,12 +68,12 @@ export class HashTrees implements RecordFollower {
     return begins;
   }
 
-  /** Whether the trees are maintained and not complete yet. */
+  /** True if the trees are enabled but not yet complete. */
   get isRebuilding(): boolean {
     return this.#isKept && !this.#complete;
   }
 
-  /** Whether the trees contain everything that is committed. */
+  /** True if the trees reflect all committed records. */
   get complete(): boolean {
     return this.#complete;
   }
@@ -98,7 +102,10 @@ export class HashTrees implements RecordFollower {
     this.#isTrue[slot] = 0;
   }
 
-  /** Applies late changes; called before leaves are read, or changed by anything but a commit. */
+  /**
+   * Applies the buffered changes. Must be called before leaves are read, or modified other than by
+   * a commit.
+   */
   #catchUp(): void {
     if (this.#census === undefined) this.#late.moveTo(this.#leaves);
     else this.#late.moveTo(this.#leaves, this.#census);
@@ -139,15 +146,15 @@ export class HashTrees implements RecordFollower {
     this.#census = undefined;
   }
 
-  /** Takes over the trees of an earlier process, if the data is as it left it. */
+  /** Installs the leaves saved by a previous process. The data must not have changed since. */
   restore(leaves: ReadonlyMap<number, Leaves>): void {
     this.#catchUp();
     if (!this.#complete) this.#replace(new Map(leaves));
   }
 
   /**
-   * The hash of a sealed row, also if the trees are not maintained; 0 if a flush has hidden the
-   * whole record.
+   * Returns the hash of a checksummed row, or 0 if a flush hides the whole record. Works even when
+   * the trees are disabled.
    */
   hashOf(key: Buffer, row: Buffer, flushStamp: Stamp): Hash64 {
     const hash = { low: 0, high: 0 };
@@ -176,7 +183,10 @@ export class HashTrees implements RecordFollower {
     return { low: this.#slots[slot * 2] ?? 0, high: this.#slots[slot * 2 + 1] ?? 0 };
   }
 
-  /** Corrects a leaf that was found to be wrong, in any database. */
+  /**
+   * Corrects a leaf by XORing `delta` into it. Any database will do, because `leaf` combines them
+   * all.
+   */
   correct(leaf: number, by: Hash64): void {
     this.#catchUp();
     const [db = 0] = this.#leaves.keys();
@@ -184,7 +194,7 @@ export class HashTrees implements RecordFollower {
     this.#isTrue[Math.floor(leaf / leavesPerSlot)] = 0;
   }
 
-  /** The root of the partition with these slots; `to` is exclusive. */
+  /** Returns the root hash of the partition that spans slots [`from`, `to`). */
   root(from: number, to: number): Hash64 {
     for (let slot = from; slot < to; slot += 1) {
       if (this.#isTrue[slot] === 0) this.#hashSlot(slot);
@@ -193,13 +203,13 @@ export class HashTrees implements RecordFollower {
   }
 
   #include(change: Hash64, key: Buffer, row: Buffer, flushStamp: Stamp): void {
-    assert(this.#hash !== undefined, 'records come after the ring key');
+    assert(this.#hash !== undefined, 'the ring key must be set before records are hashed');
     const { low, high } = this.#hash.take(key, row, flushStamp);
     change.low ^= low;
     change.high ^= high;
   }
 
-  /** Computes the hash of a slot; all empty slots have the same. */
+  /** Computes and caches the hash of a slot. All empty slots share one precomputed hash. */
   #hashSlot(slot: number): void {
     this.#catchUp();
     const first = slot * leavesPerSlot * 2;

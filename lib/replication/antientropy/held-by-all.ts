@@ -1,7 +1,7 @@
 /**
- * Finds the records that an old owner may drop (replication/handoff/offload.ts), because all current owners
- * have them on their disks. Whole leaves of the hash trees are compared first, which is cheap, and
- * single records where a leaf differs, usually because of later writes.
+ * Finds the records that a former owner may drop (replication/handoff/offload.ts) because all
+ * current owners have them on disk. Merkle tree leaves are compared first, which is cheap.
+ * Individual records are compared only where a leaf differs, usually because of later writes.
  */
 
 import type { PeerId } from '../../cluster/transport/transport.ts';
@@ -17,8 +17,8 @@ interface Leaving extends Condemned {
 }
 
 /**
- * `peers`: the owners of all these records. Returns the records that each of them holds in this
- * state or a newer one.
+ * Returns the records that every one of `peers` holds in the same or a newer version. `peers` must
+ * be the owners of all `records`.
  */
 export async function heldByAll(
   owners: Owners,
@@ -41,7 +41,10 @@ export async function heldByAll(
   );
 }
 
-/** If an owner's leaf has the hash of these records, the owner has exactly these. */
+/**
+ * Computes leaf hashes from `records`. An owner with the same leaf hash holds exactly these
+ * records.
+ */
 function leavesOf(records: readonly Leaving[]): readonly LeafHash[] {
   const leaves = new Map<number, { leaf: number; low: number; high: number }>();
   for (const { leaf, low, high } of records) {

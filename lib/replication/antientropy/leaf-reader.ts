@@ -1,7 +1,7 @@
 /**
- * Reads the records of a leaf, to compare them one by one, and checks the hash trees on the way: if
- * the hashes of the rows do not add up to the leaf, the leaf is corrected. That happens after a
- * corrupt record was replaced, because its old hash was unknown.
+ * Reads the records of a Merkle tree leaf for a record-by-record comparison, and verifies the leaf
+ * in passing. If the row hashes do not XOR to the leaf hash, the leaf is corrected. This happens
+ * after a corrupt record is replaced, because its old hash was unknown.
  */
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { isSame } from '../../base/keyed-hash.ts';
@@ -24,31 +24,30 @@ import { leafPositions, leavesPerSlot } from './leaves.ts';
 
 export interface LeafEntry extends Hash64 {
   readonly place: Place;
-  /** Its newest write may still be under way to other owners. */
+  /** True if the record's latest write may still be in flight to other owners. */
   readonly isFresh: boolean;
-  /** It has no live value, so its owners may be about to forget it. */
+  /** True if the record has no live value, so its owners may be about to purge it. */
   readonly isDead: boolean;
 }
 
 export interface LeafRecords {
   readonly entries: readonly LeafEntry[];
-  /** The places of corrupt rows. */
+  /** Keys of the rows that fail their checksum. */
   readonly corrupt: readonly Place[];
 }
 
-/** Records that follow one another in the order of the storage, and where the next one may be. */
+/** Consecutive records in storage order. `end` is the key at which the next segment starts. */
 export interface Stretch extends LeafRecords {
   readonly end: Buffer;
 }
 
-/** How many rows are read at once. */
 const chunkRows = 256;
 /**
- * A leaf with more rows is compared stretch by stretch: all elements of a key share a leaf, and a
- * million of them would fill the memory of both sides.
+ * Leaves with more rows are compared in segments of this size. All elements of a collection share a
+ * leaf, and loading a million of them would exhaust memory on both nodes.
  */
 export const stretchRows = 5000;
-/** An owner that lacks a write after so long will not get it without help. */
+/** A write older than this is no longer in flight, so an owner that lacks it needs a repair. */
 const freshMs = 2000;
 
 export class LeafReader {
@@ -56,7 +55,7 @@ export class LeafReader {
   readonly #replica: Replica;
   readonly #trees: HashTrees;
   readonly #clock: Clock;
-  /** How many leaves were found wrong since the start. */
+  /** Number of leaves corrected since startup. */
   recounted = 0;
 
   constructor(store: Store, replica: Replica, trees: HashTrees, clock: Clock) {
@@ -73,7 +72,7 @@ export class LeafReader {
     return records;
   }
 
-  /** As `read`; undefined: the leaf is a large one. */
+  /** Like `read`, but returns undefined if the leaf does not fit in one segment. */
   async readSmall(leaf: number): Promise<LeafRecords | undefined> {
     const before = this.#trees.leaf(leaf);
     const range = rangeOf(leaf);
@@ -83,7 +82,7 @@ export class LeafReader {
     return records;
   }
 
-  /** The first records of a range. */
+  /** Reads records from the start of `range`, up to the row limit. */
   async stretch(range: Range, rowsMax: number = stretchRows): Promise<Stretch> {
     const entries: LeafEntry[] = [];
     const corrupt: Place[] = [];
@@ -96,7 +95,7 @@ export class LeafReader {
     return { entries, corrupt, end: end ?? range.to };
   }
 
-  /** The hash of the first rows of a range, for which nothing of them is kept. */
+  /** Hashes the first segment of `range` without retaining its rows. */
   async sum(range: Range): Promise<Pick<Stretch, 'end'> & { readonly hash: Hash64 }> {
     const sum = { low: 0, high: 0 };
     const end = await this.#each(this.#store.cursor(range), stretchRows, (_, hash) => {
@@ -106,8 +105,9 @@ export class LeafReader {
   }
 
   /**
-   * Corrects a leaf whose rows, read since it was `before`, add up to something else. They may or
-   * may not include writes committed meanwhile.
+   * Rechecks a leaf if `sum`, the hash of its rows, differs from `before`, the leaf hash when
+   * reading started. Does nothing if the leaf has changed since, because the rows may or may not
+   * include those writes.
    */
   async confirm(leaf: number, before: Hash64, sum: Hash64): Promise<void> {
     const isQuiet = isSame(before, this.#trees.leaf(leaf));
@@ -115,9 +115,9 @@ export class LeafReader {
   }
 
   /**
-   * Reads a slot and corrects its leaves; returns the places of corrupt rows. Writes do not disturb
-   * it: rows and leaves are compared as of one turn in which no batch is in flight, and the
-   * difference is corrected later.
+   * Scans a slot, corrects its leaves and returns the keys of corrupt rows. Safe under concurrent
+   * writes: the snapshot and the leaf hashes are taken in the same tick, with no batch in flight,
+   * and only their difference is applied afterwards.
    */
   async check(slot: number): Promise<readonly Place[]> {
     await this.#store.write([]);
@@ -144,8 +144,8 @@ export class LeafReader {
   }
 
   /**
-   * Shows each row with its hash; without one if it is corrupt. Answers where it stopped, if that
-   * was before the end.
+   * Calls `visit` with each row and its hash (undefined if the row is corrupt). Returns the key to
+   * resume from, or undefined at the end of the range.
    */
   async #each(
     cursor: Cursor,

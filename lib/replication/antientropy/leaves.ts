@@ -1,25 +1,24 @@
-/** The leaves of the hash trees (hash-trees.ts), and the changes that go into them. */
+/** The leaf arrays of the Merkle trees (hash-trees.ts), and a buffer for updates to them. */
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { fetched } from '../../base/prefetch.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 
 export const leavesPerSlot = 16;
 export const leafCount: number = slotCount * leavesPerSlot;
-/** How many positions of records (slot * 2^32 + hash32) share a leaf. */
+/** Number of record positions (slot * 2^32 + hash32) that one leaf covers. */
 export const leafPositions: number = 2 ** 32 / leavesPerSlot;
 
-/** Two 32-bit halves for each leaf. */
+/** The leaf hashes of one database, as two 32-bit words per leaf. */
 export type Leaves = Int32Array;
 
 /**
- * Enough changes to read their leaves ahead together, and few enough to stay in the processor's
- * caches.
+ * Large enough to make prefetching the leaves worthwhile, and small enough to fit in the CPU cache.
  */
 const lateMax = 64;
 
 /**
- * Committed changes that are not in the leaves yet. The leaves take 2 MB and writes are spread over
- * all of them, so some dozens are read from memory together (base/prefetch.ts).
+ * Buffers committed changes before they are applied to the leaves. The leaves occupy 2 MB and
+ * writes touch them at random, so several dozen are prefetched together (base/prefetch.ts).
  */
 export class LateChanges {
   #db = 0;
@@ -27,7 +26,7 @@ export class LateChanges {
   readonly #leaves = new Int32Array(lateMax);
   readonly #changes = new Int32Array(lateMax * 2);
 
-  /** False if there is no room for the change. */
+  /** Returns false if the buffer is full or holds changes for another database. */
   add(db: number, leaf: number, { low, high }: Hash64): boolean {
     const at = this.#count;
     if (at === lateMax || (at > 0 && db !== this.#db)) return false;
@@ -39,7 +38,7 @@ export class LateChanges {
     return true;
   }
 
-  /** Applies the changes to the leaves of their databases, in each of these sets. */
+  /** Applies the buffered changes to each of the given leaf maps, then empties the buffer. */
   moveTo(...all: readonly Map<number, Leaves>[]): void {
     if (this.#count === 0) return;
     for (const byDatabase of all) this.#addTo(leavesOf(byDatabase, this.#db));

@@ -1,4 +1,4 @@
-/** Asks all owners of some records. Fails if one of them does not answer. */
+/** Sends reaper requests to all owners of a set of records. Fails unless every owner responds. */
 import { RedisError } from '../../base/errors.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { syncKinds } from './peer-kinds.ts';
@@ -23,13 +23,13 @@ export class Owners {
     this.#service = service;
   }
 
-  /** The entries that every owner holds in exactly this state, on its disk. */
+  /** Returns the entries that every owner confirms it has on disk in this state. */
   agreed(owners: readonly PeerId[], entries: readonly Condemned[]): Promise<Condemned[]> {
     const here = (some: readonly Condemned[]): Promise<Buffer> => this.#service.confirm(some);
     return this.#agreed(owners, entries, syncKinds.confirm, encodeCondemned, here);
   }
 
-  /** As `agreed`, for whole leaves of the hash trees, which costs the owners very little. */
+  /** Like `agreed`, but for whole Merkle tree leaves, which is much cheaper for the owners. */
   agreedLeaves(owners: readonly PeerId[], leaves: readonly LeafHash[]): Promise<LeafHash[]> {
     const here = (some: readonly LeafHash[]): Promise<Buffer> => this.#service.confirmLeaves(some);
     return this.#agreed(owners, leaves, syncKinds.confirmLeaves, encodeLeafHashes, here);
@@ -52,7 +52,10 @@ export class Owners {
     return agreed;
   }
 
-  /** `here`: the answer of this node, if it is one of them. */
+  /**
+   * Sends `entries` to all `peers`. `runLocally` supplies this node's response if it is one of
+   * them.
+   */
   askAll(
     peers: readonly PeerId[],
     kind: number,

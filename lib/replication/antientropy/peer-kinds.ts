@@ -1,24 +1,26 @@
 /**
- * Message kinds of anti-entropy. The numbers are part of the wire format: append only. 1..9 belong
- * to `membership/`, 10..29 to `coordinator/`.
+ * Anti-entropy message types. The numbers are part of the wire format: append only. 1..9 belong to
+ * `membership/`, 10..29 to `coordinator/`.
  */
 export const syncKinds = {
-  /** Asks which of these partitions differ. */
+  /** Asks which of the given partitions have a different Merkle root. */
   roots: 30,
-  /** Asks which leaves of these slots differ. */
+  /** Asks which Merkle leaves of the given slots differ. */
   leaves: 31,
-  /** Asks for the records in these leaves. */
+  /** Requests the keys and hashes of the records in the given leaves. */
   records: 32,
   /** Asks whether the owner holds these dead records in exactly this state. */
   confirm: 33,
-  /** Tells the owner to forget them if it still does. */
+  /** Tells the owner to purge the confirmed records, unless they have changed. */
   forget: 34,
-  /** Asks for slots of which the member may have records that their owners lack. */
+  /** Asks in which slots the member has recently held hints or records that it does not own. */
   stillness: 35,
-  /** Asks whether the owner has the same leaves. */
+  /** Asks whether the owner has the same leaf hashes. */
   confirmLeaves: 36,
-  /** As `stillness`, but only of what the member has at this moment. */
+  /** Like `recentStrays`, but covers only hints and records that the member holds now. */
   strays: 37,
-  /** Asks for the records in a part of a leaf, unless they are the same. */
+  /**
+   * Requests the keys and hashes of the records in a segment of a leaf, unless the segment matches.
+   */
   stretch: 38,
 } as const;

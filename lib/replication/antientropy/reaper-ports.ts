@@ -1,4 +1,4 @@
-/** What the reaper needs from other parts; made in `healing.ts`. */
+/** The dependencies of the tombstone reaper. They are assembled in `healing.ts`. */
 import type { Later } from '../../base/later.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -13,15 +13,15 @@ export interface ReaperRing {
   readonly self: PeerId;
   /** The version of the only active layout. */
   readonly version: number;
-  /** The members, and nodes that are leaving: all that may have something of any record. */
+  /** All nodes that may hold data: the members, and nodes that are still leaving. */
   readonly holders: readonly PeerId[];
-  /** One layout is active, and all members that are up use it. */
+  /** True if exactly one layout is active and all members that are up use it. */
   readonly isAtRest: boolean;
-  /** As `isAtRest`, and no holder is away. */
+  /** True if the layout is stable and all `holders` are up. */
   readonly isWhole: boolean;
-  /** Whether all members know the deed `trim` (reaping-messages.ts). */
+  /** True if all members support the `trim` action (reaping-messages.ts). */
   readonly canTrim: boolean;
-  /** Whether all members answer `strays` (peer-kinds.ts). */
+  /** True if all members support the `strays` request (peer-kinds.ts). */
   readonly canTellStrays: boolean;
   /** The owners in preference order. */
   ownersOf(slot: number): readonly PeerId[];
@@ -36,16 +36,22 @@ export interface ReaperPorts {
   readonly trees: HashTrees;
   readonly ring: ReaperRing;
   /**
-   * The time between the agreement of the owners and the forgetting. Older messages are refused,
-   * and everything that they have led to is over.
+   * Grace period between the owners' confirmation and the purge. By its end, earlier messages are
+   * rejected as too old, and any work that they triggered has finished.
    */
   readonly waitMs: number;
-  /** Removes the elements that a dead key covers; false: it has others. */
+  /** Removes the elements superseded by a dead key. Returns false if other elements remain. */
   isEmpty(place: Place): Later<boolean>;
-  /** What the elements have seen that a key has here, dead or alive, but for those in crates. */
+  /**
+   * Returns the joined version vectors of a key's local elements, live or dead, excluding elements
+   * stored in chunks.
+   */
   seenBelow(place: Place): Promise<VersionVector>;
-  /** Throws a RedisError if that node is no member. */
+  /** Throws a RedisError if `peer` is not a ring member. */
   refuse(peer: PeerId): void;
-  /** The slots for which this node has had a hint, or a record of other owners, since then. */
+  /**
+   * Returns a bitmap of the slots in which this node has held a hint, or a record that it does not
+   * own, since `sinceMs`.
+   */
   noisySlots(sinceMs: number): Promise<Buffer>;
 }

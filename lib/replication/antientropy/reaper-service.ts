@@ -1,4 +1,4 @@
-/** The side of owners and members when records are forgotten (reaper.ts). */
+/** The responder side of the tombstone purge protocol (reaper.ts). */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
@@ -34,28 +34,28 @@ import {
   type LeafHash,
 } from './reaping-messages.ts';
 
-/** Each takes some 5 ms. */
+/** Each message takes about 5 ms to process. */
 const messagesPerSlice = 3;
-/** After a slice, clients have the node to themselves for so many times as long as it took. */
+/** After a time slice, the reaper pauses for this multiple of the slice's duration. */
 const restShareUsual = 3;
-/** Up to so many dead records are no burden. */
+/** Up to this many dead records do not count as a backlog. */
 const deadUsual = 20_000;
-/** What takes longer was held up by something else. */
+/** Caps the measured duration of a slice. A longer slice was delayed by something else. */
 const workMsMax = 50;
 
 export interface Found extends Condemned {
-  /** The record is that of one write that has expired, and has seen no other (`isOnlyWrite`). */
+  /** True if the record holds a single expired write that superseded nothing (`isOnlyWrite`). */
   readonly hasNoPast: boolean;
 }
 
 export class ReaperService {
   readonly #ports: ReaperPorts;
   readonly #startedAtMs: number;
-  /** The number of records forgotten here since the start. */
+  /** Number of records purged on this node since startup. */
   reaped = 0;
-  /** The slice that messages are waiting for. */
+  /** The upcoming time slice, which further messages can still join. */
   #next: { readonly begins: Promise<void>; messages: number } | undefined;
-  /** The latest slice that was asked for. */
+  /** The most recently requested time slice. */
   #latest: Promise<void> = Promise.resolve();
   #restUntilMs = 0;
 
@@ -72,12 +72,15 @@ export class ReaperService {
     this.#handle(syncKinds.confirmLeaves, decodeLeafHashes, (leaves) => this.confirmLeaves(leaves));
   }
 
-  /** A record that is dead, in its state here. undefined: it is not, or nothing is there. */
+  /**
+   * Returns a purge candidate for the local record, or undefined if it is missing or cannot be
+   * purged.
+   */
   async findDead(place: Place): Promise<Found | undefined> {
     const dead = await this.#read(place, (row) => {
       if (!this.#isDead(row)) return undefined;
       const { low, high } = this.hashRow(place, row);
-      // Records that a flush has hidden are removed without agreement.
+      // Records hidden by a flush are removed without consulting the other owners.
       if ((low | high) === 0) return undefined;
       const hasNoPast = isOnlyWrite(row);
       const found: Found = { low, high, deed: 'reap', place, seen: undefined, hasNoPast };
@@ -94,7 +97,10 @@ export class ReaperService {
     return (await this.#ports.isEmpty(place)) ? found : undefined;
   }
 
-  /** The actors of a record's past that have not written it since its vector was `before`. */
+  /**
+   * Finds actors to trim from a record's version vector: actors that have no sibling left and have
+   * not written since the vector was `before`.
+   */
   async findPast(place: Place, before: VersionVector): Promise<Found | undefined> {
     if (this.#remembersElements(place)) return undefined;
     return this.#read(place, (row) => {
@@ -105,8 +111,8 @@ export class ReaperService {
   }
 
   /**
-   * A byte for each entry: 1 if this node holds exactly this state, on its disk when this settles.
-   * For `leave` a newer state counts too.
+   * Returns one byte per entry: 1 if this node holds exactly that state (for `leave`, a newer state
+   * also counts). The state is synced to disk before the promise resolves.
    */
   async confirm(entries: readonly Condemned[]): Promise<Buffer> {
     await this.#slice();
@@ -115,7 +121,7 @@ export class ReaperService {
     return Buffer.from(held.map((isHeld) => (isHeld ? 1 : 0)));
   }
 
-  /** A byte for each leaf: 1 if it is the same here, and on the disk when this settles. */
+  /** Returns one byte per leaf: 1 if the local hash matches. Syncs to disk before resolving. */
   async confirmLeaves(leaves: readonly LeafHash[]): Promise<Buffer> {
     const { trees, store } = this.#ports;
     const isSo = (hash: LeafHash): boolean => isSame(trees.leaf(hash.leaf), hash);
@@ -134,7 +140,7 @@ export class ReaperService {
       if (deed === 'trim') await replica.upkeep.forgetPast(place, seen ?? nothingSeen, waitMs);
       else if (deed === 'prune') await replica.upkeep.prune(place, isStill);
       else if (deed === 'end') await replica.upkeep.cover(place, seen ?? nothingSeen, isStill);
-      // An element may have come since: without its key, which covers it, it would live again.
+      // An element may have arrived since. Purging the tombstone that covers it would resurrect it.
       else if (this.#remembersElements(place) && !(await this.#ports.isEmpty(place))) return;
       else if (await replica.upkeep.drop(place, isStill)) this.reaped += 1;
     };
@@ -143,7 +149,8 @@ export class ReaperService {
   }
 
   /**
-   * Fails shortly after the start, because an earlier process of this node may have sent anything.
+   * Returns the slots that had hints or unowned records here during the grace period. Fails if the
+   * node started within that period, because it cannot know what its previous process sent.
    */
   async noisySlots(): Promise<Buffer> {
     const { system, waitMs } = this.#ports;
@@ -152,14 +159,14 @@ export class ReaperService {
     return this.#ports.noisySlots(sinceMs);
   }
 
-  /** Where this node has a hint, or a record of other owners. */
+  /** Returns the slots in which this node currently has a hint or a record that it does not own. */
   strays(): Promise<Buffer> {
     return this.#ports.noisySlots(this.#ports.system.clock.monotonicMs());
   }
 
   /**
-   * Messages that wait have a slice together: each member may ask for one, and slices are seldom
-   * granted while clients are busy.
+   * Waits for a background time slice. Several messages share one, because every member may be
+   * sending them and slices are rarely granted under client load.
    */
   #slice(): Promise<void> {
     if (this.#next === undefined || this.#next.messages === messagesPerSlice) {
@@ -179,7 +186,7 @@ export class ReaperService {
     if (!this.#isBehind) await this.#ports.background.slice();
   }
 
-  /** Settles when this node may read what is dead. */
+  /** Resolves when the reaper may read its next batch of dead records. */
   async mayRead(): Promise<void> {
     if (this.#isBehind) await this.#rest();
     else await this.#ports.background.slice();
@@ -192,9 +199,9 @@ export class ReaperService {
   }
 
   /**
-   * More records are dead than alive: keys come faster than they can be forgotten. Then forgetting
-   * does not wait until clients leave it time, else what has gone would fill the disk. It shares
-   * the node with them as dead and living records share the disk.
+   * True if dead records outnumber live ones, which means that keys die faster than they are
+   * purged. The reaper then stops waiting for idle time, or dead records would fill the disk. Its
+   * share of the node's time equals the fraction of records that are dead.
    */
   get #isBehind(): boolean {
     return this.#dead > deadUsual && 2 * this.#dead > this.#ports.store.records;
@@ -209,7 +216,7 @@ export class ReaperService {
     return this.#isBehind ? this.#ports.store.records / this.#dead - 1 : restShareUsual;
   }
 
-  /** Runs a part of a slice, and notes how long it takes. */
+  /** Runs `work` and extends the next pause in proportion to its duration. */
   timed<T>(work: () => T): T {
     const { clock } = this.#ports.system;
     const startMs = clock.monotonicMs();
@@ -233,22 +240,25 @@ export class ReaperService {
     return deed !== 'reap' || this.#ports.isEmpty(place);
   }
 
-  /** The past of a key with elements says which of them are gone. */
+  /**
+   * True if the key may have element rows. Its version vector is then needed to tell which are
+   * deleted.
+   */
   #remembersElements(place: Place): boolean {
     return !place.isElement && this.#ports.replica.rows.mayHoldElements(place);
   }
 
-  /** False: the deed is for a record that is dead, and here it is not. */
+  /** False if the action requires a dead record and the local record is still live. */
   #mayGo(deed: Deed, row: Buffer): boolean {
     return !deedsOfDead.includes(deed) || this.#isDead(row);
   }
 
-  /** By the clock of this node: one that still shows the value must not lose it. */
+  /** Uses the local clock, so that a node never purges a value that it still serves. */
   #isDead(row: Buffer): boolean {
     return isDead(row, this.#ports.system.clock.wallMs());
   }
 
-  /** undefined, too, if no readable record is stored. */
+  /** Applies `inspect` to the stored row. Returns undefined if the row is missing or corrupt. */
   async #read<T>(place: Place, look: (row: Buffer) => T): Promise<T | undefined> {
     try {
       return await this.#ports.replica.rows.read(place, (row) => row && look(row));
@@ -258,7 +268,7 @@ export class ReaperService {
     }
   }
 
-  /** The hash of a record without flushed siblings. */
+  /** Returns the hash of a record, excluding flushed siblings. */
   hashRow(place: Place, row: Buffer): Hash64 {
     const { replica, trees } = this.#ports;
     return trees.hashOf(place.storageKey, row, replica.flushed.of(place.db));
@@ -274,7 +284,7 @@ export class ReaperService {
       refuse(from);
       const { version, entries } = decode(body);
       if (!ring.isAtRest || version !== ring.version) {
-        throw new RedisError('ERR this node does not see a ring at rest');
+        throw new RedisError('ERR the ring layout is changing or differs on this node');
       }
       return run(entries);
     };

@@ -1,34 +1,35 @@
 /**
- * How a ring forgets what is deleted (rule: forgetting by agreement). A tombstone keeps older
- * copies of the value from coming back, so it may go only when there are none left anywhere:
+ * Purges tombstones and expired records across the ring (rule: forgetting by agreement). A
+ * tombstone prevents older copies of a value from being resurrected, so it can be purged only when
+ * no such copy exists anywhere. There are three steps:
  *
- *   confirm  every owner holds just this state, on its disk, and by its clock it is over. From now
- *            on no node can make an older one, but messages and hints with one may be under way.
- *   wait     until the last of those messages is too old to be taken, and whatever it may have led
- *            to as well.
- *   forget   if meanwhile no member has had a hint for the slot, or a record that it does not own:
- *            each owner drops the record, unless it has changed.
+ * 1. Confirm. Every owner confirms that it has exactly this state on disk and that the record is
+ *    dead by its own clock. No node can produce an older state after that, but messages and hints
+ *    carrying one may still be in flight.
+ * 2. Wait until those messages, and any that they triggered, are too old to be accepted.
+ * 3. Purge. If no member held a hint or an unowned record in the slot during the wait, each owner
+ *    drops the record unless it has changed.
  *
- * A member that cannot be asked may hold anything, so nothing is forgotten while one is away. A
- * node that is leaving counts as a member until it has left, and then its last messages are waited
- * for. Time alone proves nothing. If an owner misses the last step, anti-entropy brings the
- * tombstone back to the others, and it begins anew.
+ * Elapsed time alone is not sufficient. An unreachable member could hold anything, so nothing is
+ * purged while a member is down. A leaving node counts as a member until it has left, and the wait
+ * then restarts to cover its last messages. If an owner misses step 3, anti-entropy copies the
+ * tombstone back to the others and the protocol starts over.
  *
- * Version vectors grow by an actor with every restart of a node that writes the key. Actors that
- * have no value left in the record are forgotten in the same three steps, and never otherwise:
- * pruning by size or age brings siblings back for ever (riak_core #613). The owners agree on these
- * actors and not on the record, which clients may be writing all the time.
+ * A version vector gains an actor whenever a node that writes the key restarts. Actors with no
+ * sibling left in the record are trimmed by the same three steps and in no other way: pruning by
+ * size or age resurrects siblings indefinitely (riak_core #613). Here the owners agree on the
+ * actors rather than on the record, which clients may be updating constantly.
  *
- * A value that was the first of its key and has expired needs no time to wait: all that its record
- * has seen is that value, so there is no older one that could come back. Caches and sessions are
- * full of these, and they are forgotten while they are still in memory. Only a hint may know of a
- * write that was acknowledged before it and has never reached the owners.
+ * An expired value that was the first write to its key skips the wait, because there is no older
+ * value to resurrect. This is common for caches and sessions, and lets such records be purged while
+ * they are still in memory. Hints must still be checked: one may hold an earlier acknowledged write
+ * that never reached the owners.
  *
- * The elements of a collection whose time is over go before its key. So that none of them comes
- * back with the next life of the key, the owners first agree that the key covers them.
+ * The elements of an expired collection are removed before its key. The owners first agree that the
+ * key's version vector covers them, so that none reappears in the next generation of the key.
  *
- * The first owner of a partition does this for its records. A node that is alone forgets them by
- * itself (storage/replica/sweeper.ts).
+ * The preferred coordinator of each partition drives the protocol. A single node purges records
+ * without it (storage/replica/sweeper.ts).
  */
 
 import type { Timer } from '../../base/runtime/ports.ts';
@@ -49,49 +50,52 @@ import {
   entriesMax,
 } from './reaping-messages.ts';
 
-/** Records that all owners of their slots have confirmed, and these are the same for all. */
+/** Confirmed records that have the same owners and are waiting for the grace period to end. */
 interface Batch {
   readonly owners: readonly PeerId[];
-  /** Tells the owners to forget them; it takes a tenth of the memory that the records would. */
+  /** The encoded purge request, which takes a tenth of the memory of the decoded entries. */
   readonly message: Buffer;
   readonly confirmedAtMs: number;
-  /** Its records lie near each other in the storage. */
+  /** True once the batch has been regrouped so that its records are close together in storage. */
   readonly isSorted: boolean;
 }
 
-/** Records that all their owners have confirmed, and that need no time to wait. */
+/** Confirmed records that can be purged without a grace period. */
 interface Brief {
   readonly owners: readonly PeerId[];
   readonly entries: readonly Condemned[];
   readonly confirmedAtMs: number;
 }
 
-/** Records whose owners are asked when there are enough of them. */
+/** Purge candidates with the same owners, accumulated until they fill a confirm request. */
 interface Group {
   readonly owners: readonly PeerId[];
   readonly areBrief: boolean;
   readonly entries: Condemned[];
 }
 
-/** A record that is due. `agendaKey`: the row of the agenda that says so, if it is looked up. */
+/** A record due for cleanup. `indexKey` is its row in the cleanup index, if it was found there. */
 interface Due {
   readonly agendaKey?: Buffer;
   readonly place: Place;
 }
 
 const lookMs = 5000;
-/** By then most deletes have reached all owners, and most clocks agree that a value has expired. */
+/** After this delay most deletes have reached all owners, and most clocks agree on an expiry. */
 const settledMs = 3000;
 const crowdedAtOnce = 500;
-/** An actor that has not written for so long may be gone. */
+/** An actor that has not written for this long may be trimmed from a version vector. */
 const crowdedMs = 10_000;
 const sortedAtOnce = 16;
 /**
- * Messages that are on their way together. Nodes that are busy seldom grant a slice of work, but
- * each slice takes several messages.
+ * Maximum number of confirm requests in flight. A busy node rarely grants a background time slice,
+ * but each slice handles several requests.
  */
 const askedAtOnce = 8;
-/** The memory for messages that wait; while they take more, no further records are confirmed. */
+/**
+ * Memory limit for batches in their grace period. No more records are confirmed while it is
+ * exceeded.
+ */
 const waitingBytesMax = 64 * 1024 * 1024;
 
 export class Reaper {
@@ -100,14 +104,16 @@ export class Reaper {
   readonly #owners: Owners;
   #waiting = new Set<Batch>();
   #brief: Brief[] = [];
-  /** From the agendas, or due again; the records are read when there are enough of them. */
+  /**
+   * Due records, from the cleanup indexes or requeued. They are read once enough have accumulated.
+   */
   #toRead: Due[] = [];
-  /** By the names of the owners, and whether they are brief. */
+  /** Keyed by the owner ids and by whether the records skip the grace period. */
   #found = new Map<string, Group>();
   #due: ReadonlyMap<Agenda, DueRows> = new Map();
-  /** The version of the layout by which all of this was asked. */
+  /** The layout version for which the pending confirmations are valid. */
   #version = -1;
-  /** All that might have had something then. */
+  /** The nodes that could hold data when the confirmations were collected, as a list of ids. */
   #holders = '';
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -128,7 +134,9 @@ export class Reaper {
     });
   }
 
-  /** Settles when nothing is under way; calls to other nodes end with the links. */
+  /**
+   * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -140,7 +148,7 @@ export class Reaper {
     if (!ring.isWhole || ring.holders.length === 1) return;
     if (ring.version !== this.#version || ring.holders.join() !== this.#holders) this.#begin();
     try {
-      // What a node has not answered last time.
+      // Retry the confirm requests that failed in the previous round.
       await this.#confirm([], 1);
       const untilMs = system.clock.wallMs() - settledMs;
       for (const due of this.#due.values()) {
@@ -152,16 +160,18 @@ export class Reaper {
       await this.#forgetRipe();
     } catch (error) {
       if (!mayPass(error)) throw error;
-      system.log.debug('reaping put off', { reason: error.message });
+      system.log.debug('tombstone purge postponed', { reason: error.message });
     }
   }
 
-  /** By then what was condemned has gone, or an owner did not agree. */
+  /**
+   * Delay before a candidate is revisited. By then it has been purged, unless an owner disagreed.
+   */
   get #lapMs(): number {
     return this.#ports.waitMs + 2 * lookMs;
   }
 
-  /** What was said in another layout, or before a node left, is void. */
+  /** Discards all confirmations, which become invalid when the layout changes or a node leaves. */
   #begin(): void {
     const { replica, ring, store } = this.#ports;
     this.#version = ring.version;
@@ -175,7 +185,10 @@ export class Reaper {
     this.#due = new Map(agendas.map((name) => [name, new DueRows(store, name, this.#lapMs)]));
   }
 
-  /** A page of an agenda. False: there is no room for more. Each record has one first owner. */
+  /**
+   * Processes a page of a cleanup index, selecting the records for which this node is the preferred
+   * coordinator. Returns false if the reaper has stopped or reached its memory limit.
+   */
   async #condemn(agendaKeys: readonly Buffer[]): Promise<boolean> {
     const { ring } = this.#ports;
     for (const agendaKey of agendaKeys) {
@@ -189,7 +202,7 @@ export class Reaper {
     return !this.#stopped && waitingBytes < waitingBytesMax;
   }
 
-  /** Reads the records that are due, and asks their owners. */
+  /** Reads the due records and asks their owners to confirm the dead ones. */
   async #findDead(): Promise<void> {
     const due = this.#toRead.splice(0).sort(inStoredOrder);
     const found: Found[] = [];
@@ -205,14 +218,14 @@ export class Reaper {
   async #deadOf({ agendaKey, place }: Due): Promise<Found | undefined> {
     const { replica, store } = this.#ports;
     const dead = await this.#service.findDead(place);
-    // The record may have come alive again, or the row may be left over.
+    // The key may have been written again, or the index row may be stale.
     if (dead === undefined && agendaKey !== undefined) {
       await attend(replica, store, agendaKey, () => 'keep');
     }
     return dead;
   }
 
-  /** Records whose version vectors are long, with the actors that may go. */
+  /** Returns records with long version vectors, along with the actors that can be trimmed. */
   async #crowded(): Promise<readonly Found[]> {
     const { ring, replica } = this.#ports;
     if (!ring.canTrim) return [];
@@ -223,9 +236,9 @@ export class Reaper {
   }
 
   /**
-   * Asks all owners of records whose first owner this node is, as soon as `least` have the same.
-   * While clients are busy a slice of work is seldom granted, and then records must not die faster
-   * than they are forgotten. So each slice, here and at the other owners, gets a whole message.
+   * Groups `entries` by owner set and requests confirmation for each group of at least
+   * `minBatchSize`. Time slices are rare under client load, so each slice, here and on the other
+   * owners, must process a full message for purging to keep up with deletes.
    */
   async #confirm(entries: readonly Found[], least: number): Promise<void> {
     for (const entry of entries) this.#groupOf(entry).entries.push(entry);
@@ -270,7 +283,9 @@ export class Reaper {
     this.#waiting.add({ ...batch, message: encodeCondemned(this.#version, entries) });
   }
 
-  /** Forgets what need not wait. Where a hint may know more, it waits like others. */
+  /**
+   * Purges the records that need no grace period. Records in slots with hints wait like any other.
+   */
   async #forgetBrief(): Promise<void> {
     if (this.#brief.length === 0) return;
     const strays = await this.#slotsOf(syncKinds.strays, () => this.#service.strays());
@@ -282,8 +297,8 @@ export class Reaper {
   }
 
   /**
-   * Forgets the records that have waited long enough. Where something was under way lately they
-   * wait on; the agreement of the owners still holds.
+   * Purges the records whose grace period has ended. Records in slots with recent hints or unowned
+   * records keep waiting, and their confirmation stays valid.
    */
   async #forgetRipe(): Promise<void> {
     const { system } = this.#ports;
@@ -298,7 +313,10 @@ export class Reaper {
     }
   }
 
-  /** Records in these slots wait on. False: the agreement is void. */
+  /**
+   * Purges `entries`, requeuing any that are in `blockedSlots`. Returns false if the layout has
+   * changed or the reaper has stopped.
+   */
   async #forget(
     batch: Omit<Batch, 'message'>,
     entries: readonly Condemned[],
@@ -310,12 +328,12 @@ export class Reaper {
     if (others.length > 0) this.#wait(batch, others);
     const here = (): Promise<Buffer> => this.#service.forget(still);
     if (still.length > 0) await this.#owners.askAll(batch.owners, syncKinds.forget, still, here);
-    // Their keys can go next.
+    // The elements are now covered, so their keys can be purged next.
     for (const { deed, place } of still) if (deed === 'end') this.#toRead.push({ place });
     return true;
   }
 
-  /** Puts others in the place of these batches, each with records that lie near each other. */
+  /** Regroups waiting batches so that each contains records that are close together in storage. */
   #sorted(batches: readonly Batch[]): readonly Batch[] {
     const sorted = batches.filter(({ isSorted }) => isSorted);
     for (const some of alike(batches.filter((batch) => !batch.isSorted))) {
@@ -333,7 +351,9 @@ export class Reaper {
     return sorted;
   }
 
-  /** Where any member has something, or has had it lately, that its owners may not know. */
+  /**
+   * Queries all nodes and returns the slots in which any of them reports hints or unowned records.
+   */
   async #slotsOf(kind: number, here: () => Promise<Buffer>): Promise<SlotSet> {
     const { holders } = this.#ports.ring;
     const answers = await this.#owners.askAll(holders, kind, [], here);
@@ -346,21 +366,21 @@ export class Reaper {
 }
 
 /**
- * Records that died together lie all over the storage. Read in its order, those of one table are
- * read together, and the engine opens it once (storage/engine/level/level-storage.ts).
+ * Records deleted at the same time are scattered across storage. Reading them in key order lets
+ * LevelDB open each table only once (storage/engine/level/level-storage.ts).
  */
 function inStoredOrder(a: { readonly place: Place }, b: { readonly place: Place }): number {
   return Buffer.compare(a.place.storageKey, b.place.storageKey);
 }
 
-/** Fails once all have settled. */
+/** Waits for all promises to settle, then throws the first error, if any. */
 async function allOf(work: readonly Promise<void>[]): Promise<void> {
   for (const outcome of await Promise.allSettled(work)) {
     if (outcome.status === 'rejected') throw outcome.reason;
   }
 }
 
-/** Batches of the same owners, as many as are sorted together. */
+/** Groups batches by owner set, with at most `batchesPerSort` in a group. */
 function alike(batches: readonly Batch[]): readonly (readonly [Batch, ...Batch[]])[] {
   const groups: [Batch, ...Batch[]][] = [];
   const open = new Map<string, [Batch, ...Batch[]]>();

@@ -1,15 +1,14 @@
 /**
- * The messages by which the owners of dead records agree to forget them (reaper.ts).
+ * Wire format of the tombstone purge protocol (reaper.ts).
  *
- *   entries    varint version | varint n | n times (u8 deed | hash | varint length | storage key
- *              | of `leave`, `trim` and `end` a version vector)
- *   confirm    entries -> n times u8: 1 = held just so, or for `leave` what has replaced it, on the
- *              disk; and it may go
- *   forget     entries -> nothing
- *   stillness  varint version -> a bitmap of slots about which something may still be on its way
- *   confirmLeaves
- *              varint version | varint n | n times (varint leaf | hash) -> n times u8: 1 = the leaf
- *              holds records of just that hash, and they are on the disk
+ *   entries        varint version | varint n | n times (u8 action | hash | varint length
+ *                  | storage key | version vector, only for `leave`, `trim` and `end`)
+ *   confirm        entries -> n times u8: 1 = this state (for `leave`, or a newer one) is on
+ *                  disk and the action may proceed
+ *   purge          entries -> empty
+ *   recentStrays   varint version -> bitmap of the slots for which data may still be in flight
+ *   confirmLeaves  varint version | varint n | n times (varint leaf | hash)
+ *                  -> n times u8: 1 = the leaf hash matches and its records are on disk
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -21,38 +20,41 @@ import { leafCount } from './leaves.ts';
 import { addHash, readHash } from './sync-messages.ts';
 
 /**
- * What to do with a record. Part of the wire format: append only.
+ * The actions that owners can agree on for a record. Part of the wire format: append only.
  *
- *   reap   it is dead, and all its owners forget it
- *   prune  they forget all actors of its past, unless it changes; asked for by the first release
- *   leave  a node that no longer owns it drops its copy
- *   trim   they forget these actors of its past, whatever is written meanwhile
- *   end    the time of a collection is over: its key comes to cover these writes to its elements
+ *   reap   purge a dead record on all owners
+ *   prune  drop all actors without a sibling unless the record changed; sent by release 5394cea
+ *   leave  drop the copy on a node that no longer owns the record
+ *   trim   drop the given actors from the version vector, regardless of concurrent writes
+ *   end    make the key of an expired collection cover the given writes to its elements
  */
 export const deeds = ['reap', 'prune', 'leave', 'trim', 'end'] as const;
 export type Deed = (typeof deeds)[number];
 
 const deedsWithVector: readonly Deed[] = ['leave', 'trim', 'end'];
-/** Each owner has to find the record dead by its own clock. */
+/** Actions that require each owner to find the record dead by its own clock. */
 export const deedsOfDead: readonly Deed[] = ['reap', 'end'];
 
-/** The state of a record. An owner that holds another state under that key keeps it. */
+/**
+ * An action on one version of a record, identified by its hash. An owner with another version keeps
+ * it.
+ */
 export interface Condemned extends Hash64 {
   readonly deed: Deed;
   readonly place: Place;
   /**
-   * For `leave` the version vector of the copy to be dropped, for `trim` the actors to forget, for
-   * `end` what has been seen of the elements.
+   * For `leave`, the version vector of the copy to drop. For `trim`, the actors to remove. For
+   * `end`, the joined version vectors of the elements.
    */
   readonly seen: VersionVector | undefined;
 }
 
-/** The hash of the records in a leaf (hash-trees.ts). */
+/** The hash of the records in a Merkle tree leaf (hash-trees.ts). */
 export interface LeafHash extends Hash64 {
   readonly leaf: number;
 }
 
-/** The entries that the owners are asked about, and the version of the layout. */
+/** A decoded request: the sender's layout version and the entries to act on. */
 export interface Entries<T> {
   readonly version: number;
   readonly entries: readonly T[];
@@ -60,7 +62,9 @@ export interface Entries<T> {
 
 const entryBytes = 48;
 const leafBytes = 12;
-/** The most entries in one message. An owner looks at them in one slice, of some 5 ms. */
+/**
+ * Maximum number of entries per message. An owner processes them in one time slice of about 5 ms.
+ */
 export const entriesMax = 1000;
 
 export function encodeCondemned(version: number, entries: readonly Condemned[]): Buffer {
@@ -75,9 +79,9 @@ export function encodeCondemned(version: number, entries: readonly Condemned[]):
 }
 
 export function decodeCondemned(body: Buffer): Entries<Condemned> {
-  return decodeEntries('a list of records to forget', body, (reader) => {
+  return decodeEntries('a purge request', body, (reader) => {
     const deed = deeds[reader.byte()];
-    if (deed === undefined) throw reader.error('asks for something unknown');
+    if (deed === undefined) throw reader.error('has an unknown action');
     const { low, high } = readHash(reader);
     const place = readPlace(reader);
     const seen = deedsWithVector.includes(deed) ? readVersionVector(reader) : undefined;
@@ -93,9 +97,9 @@ export function encodeLeafHashes(version: number, leaves: readonly LeafHash[]): 
 }
 
 export function decodeLeafHashes(body: Buffer): Entries<LeafHash> {
-  return decodeEntries('a list of leaves to give up', body, (reader) => {
+  return decodeEntries('a leaf confirmation request', body, (reader) => {
     const leaf = reader.varint();
-    if (leaf >= leafCount) throw reader.error('names no leaf');
+    if (leaf >= leafCount) throw reader.error('has an invalid leaf index');
     return { leaf, ...readHash(reader) };
   });
 }
@@ -104,7 +108,7 @@ function decodeEntries<T>(what: string, body: Buffer, read: (reader: ByteReader)
   const reader = new ByteReader(what, body);
   const version = reader.varint();
   const count = reader.varint();
-  if (count > entriesMax) throw reader.error('is too long');
+  if (count > entriesMax) throw reader.error('has too many entries');
   const entries = Array.from({ length: count }, () => read(reader));
   reader.finish();
   return { version, entries };

@@ -1,12 +1,13 @@
 /**
- * The hash trees of a clean stop, kept beside the data so that the next process need not read
- * everything to know them. They are stored with the sums of all records (storage/engine/batch-row.ts) and
- * used only if the data still has these sums.
+ * Saves the Merkle trees on a clean shutdown, so that the next start does not need a full scan to
+ * rebuild them. The file includes the record count and checksum of the store
+ * (storage/engine/batch-row.ts), and is used only if they still match.
  *
- *   file = a sealed row: u8 version 2 | count i48 | low i32 | high i32
+ *   file = a checksummed row: u8 version 2 | count i48 | low i32 | high i32
  *          | u8 databases | for each: u8 database | its leaves, i32 little-endian
  *
- * Version 1 is the same but for the hashes of crates, so it serves where there are none.
+ * Version 1 differs only in how collection chunks are hashed, so it is accepted if the store has no
+ * chunks.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Log } from '../../base/runtime/ports.ts';
@@ -28,7 +29,7 @@ export interface Shelf {
   readonly log: Log;
 }
 
-/** If saving fails, the next start only takes longer to rebuild the trees. */
+/** A failure to save is harmless: the next start rebuilds the trees. */
 export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Promise<void> {
   if (!trees.complete) return;
   const { leaves } = trees;
@@ -37,7 +38,7 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
   let at = row.writeIntBE(sums.count, bodyStart + 1, 6);
   at = row.writeInt32BE(sums.low, at);
   at = row.writeInt32BE(sums.high, at);
-  // 256 databases wrap to 0. Readers go by the length of the row.
+  // A count of 256 wraps to 0, so readers rely on the row length instead.
   at = row.writeUInt8(leaves.size % 256, at);
   for (const [db, tree] of leaves) {
     at = row.writeUInt8(db, at);
@@ -49,7 +50,9 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
     await shelf.files.write(fileName, row, false);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    shelf.log.verbose('the hash trees could not be saved', { message: error.message });
+    shelf.log.verbose('failed to save the Merkle trees; they will be rebuilt on the next start', {
+      message: error.message,
+    });
   }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Schedules the comparisons with other owners: with each once a minute, at once with one that is
- * back, and with all when copies may differ, because reads go to another layout, a record was lost
- * or is corrupt, or a courtesy hint was dropped. Unfinished comparisons are repeated after a
- * moment.
+ * Schedules anti-entropy exchanges. Each co-owner is compared once a minute, and immediately when
+ * it comes back up. All are compared when replicas may have diverged: reads have moved to a new
+ * layout, a record is lost or corrupt, or a courtesy hint (a hint that did not count toward W) was
+ * dropped. Unfinished exchanges are retried shortly afterwards.
  */
 import type { Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
@@ -11,29 +11,32 @@ import { ExchangeService } from './exchange-service.ts';
 import type { SyncPorts } from './sync-ports.ts';
 
 export interface ScheduleOptions {
-  /** Counts events after which copies may differ. */
+  /** Returns the number of events so far that may have made replicas diverge. */
   troubles(): number;
-  /** Whether this node may run on an old disk, of which nothing may leave it. */
+  /** True if this node may be running on an outdated disk, whose data must not spread to peers. */
   mayBeOld(): boolean;
-  /** Told how much of it the comparisons with all other owners have mended. */
+  /**
+   * Counts lost and corrupt records. The scheduler updates how many are repaired from all
+   * co-owners.
+   */
   readonly damage: { readonly count: number; mendedCount: number };
 }
 
 interface Partner {
   readonly exchange: Exchange;
   dueAtMs: number;
-  /** When a comparison last found no difference. */
+  /** When an exchange with this peer last ended with the replicas in sync. */
   cleanAtMs: number;
-  /** The damage that was known when that one began. */
+  /** The damage count at the start of the last successful exchange. */
   knownCount: number;
-  /** The damage of which this owner has given back all that it holds. */
+  /** The damage count up to which records have been restored from this peer. */
   mendedCount: number;
 }
 
 const lookMs = 250;
 /**
- * The time to the next comparison, by the end of the last one. Up to a second is added at random,
- * so that two nodes do not refuse each other for ever.
+ * Delay until the next exchange, by the result of the previous one. Up to a second of jitter is
+ * added so that two nodes do not keep rejecting each other.
  */
 const waitsMs: { readonly [End in ExchangeEnd]: number } = {
   clean: 60_000,
@@ -64,7 +67,9 @@ export class Schedule {
     this.#timer = this.#ports.system.timers.every(lookMs, () => this.#look());
   }
 
-  /** Settles when nothing is under way any more; running calls end with the links. */
+  /**
+   * Resolves when the current exchange has ended. Outstanding peer calls fail when the links close.
+   */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     for (const { exchange } of this.#partners.values()) exchange.stop();
@@ -77,8 +82,8 @@ export class Schedule {
   }
 
   /**
-   * How long ago the copies of the other owners were all known to be equal to those here; 0 if
-   * there are none.
+   * Time since the least recently verified co-owner was known to be in sync, or 0 without
+   * co-owners.
    */
   get oldestCleanAgeMs(): number {
     const nowMs = this.#ports.system.clock.monotonicMs();
@@ -105,7 +110,7 @@ export class Schedule {
   async #meet(peer: PeerId, partner: Partner): Promise<void> {
     const { clock, random } = this.#ports.system;
     this.#service.asked = peer;
-    // Set before the comparison: an event meanwhile may make another one due.
+    // Reset before the exchange, so that an event during it can schedule another.
     partner.dueAtMs = Number.POSITIVE_INFINITY;
     const { damage } = this.#options;
     const { count } = damage;
@@ -113,7 +118,7 @@ export class Schedule {
     const nowMs = clock.monotonicMs();
     if (end === 'clean' || end === 'busy') {
       partner.cleanAtMs = nowMs;
-      // A busy one passes over records that were just written; the next one does not.
+      // A `busy` exchange skips recently written records; only the next exchange covers them.
       partner.mendedCount = end === 'clean' ? count : partner.knownCount;
       partner.knownCount = count;
       const counts = [...this.#partners.values()].map(({ mendedCount }) => mendedCount);

@@ -1,7 +1,7 @@
 /**
- * Reads all records of this node once a week, slot by slot. Otherwise a changed bit in a record
- * that is never read might be found only after the other copies are gone too. Corrupt records are
- * repaired from the other owners.
+ * Verifies all local records once a week, slot by slot. Otherwise bit rot in a record that is never
+ * read might go unnoticed until the other replicas are lost too. Corrupt records are repaired from
+ * the other owners.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
@@ -16,7 +16,7 @@ export interface ScrubPorts {
   readonly background: Background;
   readonly trees: HashTrees;
   readonly reader: LeafReader;
-  /** As in `SyncPorts`. */
+  /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
   mend(place: Place): Promise<boolean>;
 }
 
@@ -27,8 +27,8 @@ export class Scrub {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   /**
-   * The position is not stored over restarts: each process starts at a random slot, so all get
-   * their turn.
+   * The next slot to scrub. It is not persisted; each process starts at a random slot so that all
+   * slots are eventually covered.
    */
   #next: number;
 
@@ -60,7 +60,7 @@ export class Scrub {
       for (const place of await reader.check(slot)) await mend(place);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      system.log.verbose('a slot could not be checked', { slot, reason: error.message });
+      system.log.verbose('failed to scrub a slot', { slot, reason: error.message });
     }
   }
 }

@@ -1,20 +1,20 @@
 /**
- * The messages of an exchange of hash trees (exchange.ts). All have the version of the layout that
- * is read from, so that both sides mean the same owners.
+ * Wire format of a Merkle tree exchange (exchange.ts). Every request carries the version of the
+ * read layout, so that both sides agree on the owners.
  *
  *   roots    varint version | varint n | n times (varint partition | hash)
  *              -> varint n | n times (varint partition | the hashes of its slots)
  *   leaves   varint version | varint n | n times (varint slot | 16 hashes)
- *              -> n times u16: a bit for each leaf that differs, the first one lowest
+ *              -> n times u16: one bit per differing leaf, lowest bit first
  *   records  varint version | varint n | n times varint leaf
- *              -> leaf by leaf, as far as they fit, at least one:
+ *              -> for as many leaves as fit, and at least one:
  *                 varint n | n times (u8 flags | hash | varint length | storage key)
- *                 or varint 2^32: it has very many, so ask for it by
- *   stretch  varint version | from | to | the hash of the sender's records there
- *              -> nothing if they are the same, else
+ *                 or varint 2^32 if the leaf is too large and must be requested in segments
+ *   segment  varint version | from | to | the hash of the sender's records in that range
+ *              -> empty if the hashes match, otherwise
  *                 end | the records from `from` to `end`, as above
  *   hash     two i32
- *   from, to, end    storage keys behind their length; the last one is not part of it
+ *   from, to, end    length-prefixed storage keys; `to` and `end` are exclusive
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -26,9 +26,9 @@ import { type Place, readPlace } from '../../storage/records/place.ts';
 import { leafCount, leavesPerSlot } from './leaves.ts';
 
 export interface Hashed {
-  /** A partition, or a slot. */
+  /** The partition or slot number. */
   readonly at: number;
-  /** The hash of the item, or those of its parts. */
+  /** The hash of this tree node, or the hashes of its children. */
   readonly hashes: readonly Hash64[];
 }
 
@@ -37,23 +37,23 @@ export interface HashRequest {
   readonly items: readonly Hashed[];
 }
 
-/** A record that the other side has in a leaf. */
+/** The key, hash and status of one of the peer's records. */
 export interface OfferedRecord extends Hash64 {
   readonly place: Place;
   readonly isFresh: boolean;
   readonly isDead: boolean;
-  /** The other side cannot read the record. */
+  /** True if the peer's copy fails its checksum. */
   readonly isCorrupt: boolean;
 }
 
-/** A part of a leaf; `hash`: of what the asking side has there. */
+/** A key range within a leaf. `hash` covers the requester's records in that range. */
 export interface StretchRequest extends Range {
   readonly version: number;
   readonly hash: Hash64;
 }
 
 export const hashBytes = 8;
-/** Stands for the records of a leaf that has too many for one answer. */
+/** Sent in place of the record count when a leaf is too large for one response. */
 const isLarge = 2 ** 32;
 const flags = { fresh: 1, dead: 2, corrupt: 4 } as const;
 
@@ -62,9 +62,8 @@ export function encodeHashes({ version, items }: HashRequest): Buffer {
   return addHashes(writer.varint(version), items).done();
 }
 
-/** `each`: how many hashes an item has. */
 export function decodeHashes(body: Buffer, each: number, itemsMax: number): HashRequest {
-  const reader = new ByteReader('a request about hash trees', body);
+  const reader = new ByteReader('a Merkle tree request', body);
   const version = reader.varint();
   const items = readHashes(reader, each, itemsMax);
   reader.finish();
@@ -76,7 +75,7 @@ export function encodeDiffering(items: readonly Hashed[]): Buffer {
 }
 
 export function decodeDiffering(body: Buffer, each: number): readonly Hashed[] {
-  const reader = new ByteReader('an answer about hash trees', body);
+  const reader = new ByteReader('a Merkle tree response', body);
   const items = readHashes(reader, each, slotCount);
   reader.finish();
   return items;
@@ -89,7 +88,7 @@ export function encodeMasks(masks: readonly number[]): Buffer {
 }
 
 export function decodeMasks(body: Buffer, count: number): readonly number[] {
-  const reader = new ByteReader('an answer about leaves', body);
+  const reader = new ByteReader('a leaf comparison response', body);
   const masks = Array.from({ length: count }, () => reader.byte() * 256 + reader.byte());
   reader.finish();
   return masks;
@@ -105,13 +104,13 @@ export function decodeLeaves(
   body: Buffer,
   leavesMax: number,
 ): { readonly version: number; readonly leaves: readonly number[] } {
-  const reader = new ByteReader('a request for the records of leaves', body);
+  const reader = new ByteReader('a leaf records request', body);
   const version = reader.varint();
   const count = reader.varint();
-  if (count > leavesMax) throw reader.error('asks for too many');
+  if (count > leavesMax) throw reader.error('has too many leaves');
   const leaves = Array.from({ length: count }, () => reader.varint());
   reader.finish();
-  if (leaves.some((leaf) => leaf >= leafCount)) throw reader.error('names no leaf');
+  if (leaves.some((leaf) => leaf >= leafCount)) throw reader.error('has an invalid leaf index');
   return { version, leaves };
 }
 
@@ -127,14 +126,17 @@ export function addOffer(writer: ByteWriter, records: readonly OfferedRecord[]):
   }
 }
 
-/** Instead of the records of a leaf. */
+/** Marks a leaf as too large to list in one response. */
 export function addLarge(writer: ByteWriter): void {
   writer.varint(isLarge);
 }
 
-/** The records of the leaves that were answered; undefined: of a large one. */
+/**
+ * Returns the record summaries of each leaf in the response, or undefined for a leaf that is too
+ * large.
+ */
 export function decodeOffers(body: Buffer): readonly (readonly OfferedRecord[] | undefined)[] {
-  const reader = new ByteReader('the records of leaves', body);
+  const reader = new ByteReader('a leaf records response', body);
   const offers: (readonly OfferedRecord[] | undefined)[] = [];
   while (!reader.isAtEnd) {
     const count = reader.varint();
@@ -164,7 +166,7 @@ export function encodeStretchRequest({ version, from, to, hash }: StretchRequest
 }
 
 export function decodeStretchRequest(body: Buffer): StretchRequest {
-  const reader = new ByteReader('a request for a part of a leaf', body);
+  const reader = new ByteReader('a leaf segment request', body);
   const version = reader.varint();
   const from = reader.copy(reader.varint());
   const to = reader.copy(reader.varint());
@@ -173,19 +175,19 @@ export function decodeStretchRequest(body: Buffer): StretchRequest {
   return { version, from, to, hash };
 }
 
-/** `end`: behind the last of these records. */
+/** `end` is the exclusive upper bound of the key range that `records` covers. */
 export function encodeStretch(end: Buffer, records: readonly OfferedRecord[]): Buffer {
   const writer = new ByteWriter(4096).text(end);
   addOffer(writer, records);
   return writer.done();
 }
 
-/** undefined: both sides have the same. */
+/** Returns undefined if the segment is identical on both nodes. */
 export function decodeStretch(
   body: Buffer,
 ): { readonly end: Buffer; readonly offer: readonly OfferedRecord[] } | undefined {
   if (body.length === 0) return undefined;
-  const reader = new ByteReader('the records in a part of a leaf', body);
+  const reader = new ByteReader('a leaf segment response', body);
   const end = reader.copy(reader.varint());
   const offer = readOffer(reader, reader.varint());
   reader.finish();
@@ -203,11 +205,11 @@ function addHashes(writer: ByteWriter, items: readonly Hashed[]): ByteWriter {
 
 function readHashes(reader: ByteReader, each: number, itemsMax: number): readonly Hashed[] {
   const count = reader.varint();
-  if (count > itemsMax) throw reader.error('speaks of too many');
+  if (count > itemsMax) throw reader.error('has too many items');
   reader.need(count * (1 + each * hashBytes));
   return Array.from({ length: count }, () => {
     const at = reader.varint();
-    if (at >= slotCount) throw reader.error('names what there is not');
+    if (at >= slotCount) throw reader.error('has an invalid slot or partition number');
     return { at, hashes: Array.from({ length: each }, () => readHash(reader)) };
   });
 }

@@ -1,4 +1,4 @@
-/** What anti-entropy needs from other parts; made in `healing.ts`. */
+/** The dependencies of anti-entropy. They are assembled in `healing.ts`. */
 
 import type { Background } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -7,25 +7,25 @@ import type { Place } from '../../storage/records/place.ts';
 import type { HashTrees } from './hash-trees.ts';
 import type { LeafReader } from './leaf-reader.ts';
 
-/** Counts since the start. */
+/** Anti-entropy counters since startup. */
 interface SyncCounts {
-  /** Comparisons that were completed. */
+  /** Number of completed exchanges. */
   exchanges: number;
   recordsSent: number;
-  /** Records that an exchange of this node has made equal. */
+  /** Number of records synchronized by exchanges that this node initiated. */
   recordsRepaired: number;
 }
 
-/** The layout that is read from, whose owners are all filled. */
+/** A view of the layout used for reads, whose owners have all finished bootstrapping. */
 export interface SyncRing {
   readonly version: number;
   readonly partitions: number;
   /** Members that share a partition with this node. */
   readonly coOwners: readonly PeerId[];
-  /** The partitions that both own, ascending. */
+  /** Returns the partitions that both this node and `peer` own, in ascending order. */
   sharedWith(peer: PeerId): readonly number[];
   isUp(peer: PeerId): boolean;
-  /** Whether the peer compares large leaves by stretches. */
+  /** True if the peer can compare large leaves in segments. */
   knowsStretches(peer: PeerId): boolean;
 }
 
@@ -37,12 +37,13 @@ export interface SyncPorts {
   readonly reader: LeafReader;
   readonly counts: SyncCounts;
   readonly ring: SyncRing;
-  /** Throws a RedisError if that node is no member. */
+  /** Throws a RedisError if `peer` is not a ring member. */
   refuse(peer: PeerId): void;
   /**
-   * Merges the record of this key on both sides, so that they are equal. Fails with a PeerError.
+   * Merges a record in both directions, so that both nodes hold the same version. Fails with a
+   * PeerError.
    */
   trade(peer: PeerId, place: Place): PromiseLike<unknown>;
-  /** Repairs a corrupt record from the other owners; false if too few of them could be asked. */
+  /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
   mend(place: Place): Promise<boolean>;
 }

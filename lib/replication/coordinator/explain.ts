@@ -1,6 +1,6 @@
 /**
- * DYN.EXPLAIN: which version of a key, or of an element, each owner holds, and which hints are
- * under way.
+ * Implements DYN.EXPLAIN, which reports each owner's version of a key or element and any
+ * undelivered hints.
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -24,17 +24,20 @@ export interface KnowledgeParts {
   readonly trees: SlotHashes;
 }
 
-/** The knowledge of one member. Sent as JSON, because speed does not matter here. */
+/** One member's report on a key. Sent as JSON, because speed does not matter here. */
 export interface Knowledge {
-  /** null if it holds nothing. */
+  /** Null if the member has no record. */
   readonly version: string | null;
   readonly siblings: number;
   readonly hints: readonly { readonly target: string; readonly kind: HintKind }[];
-  /** Of all that it holds in the slot; left out while that is not known, and by older members. */
+  /**
+   * The member's Merkle hash of the slot. Omitted while its trees are rebuilding, and by older
+   * releases.
+   */
   readonly slotHash?: string | undefined;
 }
 
-/** The knowledge of each member that answers. */
+/** Returns the report of each member that responds. */
 export async function knowledgeOfAll(
   parts: AskingParts & KnowledgeParts,
   place: Place,

@@ -1,7 +1,7 @@
 /**
- * Implements `exclusive`: while its body runs, all other operations on the same slots wait at the
- * gates. They are held until the body's operations have read and decided, which takes one turn when
- * their records are in memory, and until they have been read when they are not.
+ * Wraps a coordinator with slot locks to implement `exclusive`. While the body runs, all other
+ * operations on the same slots wait. The locks are held until the body's operations have executed,
+ * which takes one tick if their records are cached and includes the reads otherwise.
  */
 import { own } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
@@ -28,9 +28,9 @@ import type { Gates } from './common/gates.ts';
 
 export interface Gated {
   readonly inside: Coordinator;
-  /** The coordinator that `exclusive` gives to its body. */
+  /** The coordinator that `exclusive` passes to its body. */
   readonly batched: Coordinator;
-  /** Settles once no operation on these keys that has begun still waits to read its record. */
+  /** Resolves once every started operation on these keys has read its record. */
   settled(db: number, keys: readonly Buffer[]): Later<void>;
 }
 
@@ -39,14 +39,14 @@ export class GatedCoordinator implements Coordinator {
   #gated: Gated;
   #inside: Coordinator;
 
-  /** Operations that peers forward to this node pass the same `gates`. */
+  /** Operations forwarded by peers must use the same `locks`. */
   constructor(gates: Gates, gated: Gated) {
     this.#gates = gates;
     this.#gated = gated;
     this.#inside = gated.inside;
   }
 
-  /** Replaces the coordinator for operations that begin from now on. */
+  /** Replaces the underlying coordinator for subsequent operations. */
   turnTo(gated: Gated): void {
     this.#gated = gated;
     this.#inside = gated.inside;

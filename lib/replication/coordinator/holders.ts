@@ -1,4 +1,4 @@
-/** WAIT: how many owners hold what was written to a key. The answer is a lower bound. */
+/** Implements WAIT for one key: computes a lower bound on the number of up-to-date replicas. */
 import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
 import { emptyRecord, merge, type Record } from '../../model/causal/record.ts';
@@ -16,8 +16,8 @@ import { holdersAmong } from './slot-holders.ts';
 type HolderParts = AskingParts & KnowledgeParts;
 
 /**
- * Counts the owners that hold everything any reachable member knows of the key, hints included.
- * `w`: so many owners have acknowledged the writes to its elements.
+ * Counts the owners that have every write to the key known to any reachable member, including
+ * hints. `w` is the quorum with which the key's elements were written.
  */
 export async function holders(parts: HolderParts, place: Place, w: number): Promise<number> {
   const { ring, replica, hints } = parts;
@@ -43,8 +43,8 @@ export async function holders(parts: HolderParts, place: Place, w: number): Prom
 }
 
 /**
- * `whole`: the record merged with all others. What a flush has hidden does not count: one owner may
- * have dropped it, and another one not yet.
+ * True if `record` is up to date with `merged`, the merge of all replicas. Flushed siblings are
+ * ignored, because owners drop them at different times.
  */
 function holdsAllOf(whole: Record, record: Record, flushStamp: Stamp): boolean {
   const hasSeenAll = whole.vv.every((dot) => dot.stamp <= flushStamp || covered(record.vv, dot));
@@ -52,7 +52,10 @@ function holdsAllOf(whole: Record, record: Record, flushStamp: Stamp): boolean {
   return hasSeenAll && count(record) === count(whole);
 }
 
-/** The record of a key says nothing of its elements, but the hash of its slot does. */
+/**
+ * A collection's metadata record does not reflect its elements, so this compares slot hashes
+ * instead.
+ */
 async function holdersOfElements(parts: HolderParts, place: Place, w: number): Promise<number> {
   const known = await knowledgeOfAll(parts, place);
   const owners = parts.ring.ownersOf(place.slot);

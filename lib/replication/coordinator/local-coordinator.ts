@@ -1,6 +1,6 @@
 /**
- * The coordinator of a ring with one member: N = R = W = 1, and the one replica is every quorum.
- * `exclusive` here runs its body at once; `gated-coordinator.ts` gives it the data for itself.
+ * The coordinator of a single-node ring, where N = R = W = 1. Its `exclusive` runs the body
+ * immediately; locking is provided by `gated-coordinator.ts`.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
@@ -42,17 +42,17 @@ export interface LocalCoordinatorOptions {
   readonly layout: () => number;
   readonly partitions: number;
   readonly locator: Locator;
-  /** See `RingCoordinatorDeps`. */
+  /** A keyed hash for record versions; see `RingCoordinatorDeps`. */
   readonly mac: (bytes: Buffer) => Buffer;
-  /** The running counts of storage/engine/store.ts. */
+  /** Reads one of the record counters maintained by storage/engine/store.ts. */
   readonly tally: (index: number) => number;
   /**
-   * Settles when what has been decided so far can be found in the storage. A client may send a
-   * script that walks the keys behind writes that are not answered yet.
+   * Resolves once all executed writes are visible in storage. A client may pipeline a script that
+   * scans the keyspace after writes that are not acknowledged yet.
    */
   readonly readable: () => Later<void>;
   readonly limits: () => UpdateLimits;
-  /** Whether the ring still has this one member. */
+  /** True while this node is the only member of the ring. */
   readonly isAlone: () => boolean;
 }
 
@@ -117,7 +117,8 @@ export class LocalCoordinator implements Coordinator {
     if (update.kind !== 'delete') return mutate(ownUpdate(update));
     const afterFailure = (error: unknown): Later<UpdateResult> => {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      // A delete has to cover what the corrupt record has seen, as a value in its place does.
+      // Overwrite the corrupt record first, so that the delete supersedes its history as a SET
+      // would.
       outcomeOf(() => mutate(emptyValue), nothing, nothing);
       return mutate(update);
     };
@@ -140,9 +141,15 @@ export class LocalCoordinator implements Coordinator {
     return after(written, ({ vv }) => vv);
   }
 
-  /** What waited for its record here while the ring grew would reach no other owner. */
+  /**
+   * Rejects a write if the ring grew while it waited for its record, since it would not be
+   * replicated.
+   */
   #refuseUnlessAlone(): void {
-    if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
+    if (!this.#options.isAlone())
+      throw new RedisError(
+        'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
+      );
   }
 
   exclusive<T>(

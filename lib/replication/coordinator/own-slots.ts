@@ -1,7 +1,8 @@
 /**
- * Scans and counts for a node that shows itself as a Redis Cluster: only the slots that it is the
- * master of. Cluster clients ask every master and add up, so each key is reported once. Scans still
- * ask enough owners; counts are those of this node, exact once it has all hints.
+ * Scans and key counts in Redis Cluster mode, restricted to the slots for which this node is the
+ * master. Cluster clients query every master and combine the results, so each key is reported once.
+ * Scans still read a quorum of owners. Counts are local, and exact once this node has received all
+ * its hints.
  */
 import type { Later } from '../../base/later.ts';
 import type { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
@@ -16,7 +17,7 @@ import type { Scanner } from '../../storage/replica/scanner.ts';
 import type { Page } from './common/coordinator.ts';
 import { type ScanParts, scanRing } from './ring-scan.ts';
 
-/** The number of keys of a slot at this node, also if another node is its master. */
+/** Returns the number of local keys in a slot, even if another node is its master. */
 export function keysInSlot(counts: SlotCounts, scanner: Scanner, slot: number): Later<number> {
   if (counts.complete) return counts.of(slot).keys;
   return scanner
@@ -38,13 +39,13 @@ export class OwnSlots {
     return scanRing(parts, { db: clusterDatabase, from, count, slots });
   }
 
-  /** Reads the rows of the slots until all rows have been counted. */
+  /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */
   count({ scanner }: { readonly scanner: Scanner }): Later<SlotCount> {
     const slots = this.#maps.ofSelf();
     return this.#counts.complete ? this.#counts.sum(slots) : scanner.count(clusterDatabase, slots);
   }
 
-  /** A key, the first one from a random slot on; undefined if there is none. */
+  /** Returns the first key found from a random slot onwards, or undefined if there are no keys. */
   async randomKey(parts: ScanParts): Promise<Buffer | undefined> {
     const { random } = parts.system;
     for (const start of [random.below(slotCount) * 2 ** 32, 0]) {

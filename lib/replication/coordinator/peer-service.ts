@@ -1,7 +1,7 @@
 /**
- * What this node does for others: keeps their records, answers their reads, and coordinates what
- * they forward. A handler that finds a flush stamp above the one it knows takes that over before it
- * handles the message (rule: flush by stamp).
+ * Handles requests from peers: stores replicated records, serves reads and coordinates forwarded
+ * writes. If a message carries a newer flush timestamp, the handler applies that flush first (rule:
+ * flush by stamp).
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { after } from '../../base/later.ts';
@@ -42,11 +42,11 @@ interface PeerServiceDeps
   readonly newestStamp: () => Stamp;
 }
 
-/** What a peer asks for: an answer, that something be kept here, or that a write be coordinated. */
+/** The category of a peer request: read data, store a copy, or coordinate a write. */
 export type Service = 'read' | 'keep' | 'coordinate';
 
 export interface PeerServicePorts {
-  /** Throws a RedisError if this node does not do that now, or not for that one. */
+  /** Throws a RedisError if this node does not currently accept such requests from that peer. */
   refuse(from: PeerId, service: Service): void;
 }
 
@@ -55,7 +55,7 @@ export class PeerService {
   readonly #forwards: ForwardService;
   readonly #refuse: PeerServicePorts['refuse'];
 
-  /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
+  /** Forwarded writes wait on `locks`, so they cannot interleave with a local EXEC. */
   constructor(
     parts: PeerServiceDeps,
     here: WriteCoordinator,
@@ -67,7 +67,7 @@ export class PeerService {
     this.#forwards = new ForwardService(parts, here, gates);
   }
 
-  /** Answers from now on. */
+  /** Registers the message handlers. */
   start(): void {
     const { replica, scanner } = this.#parts;
     const copies = new KeepService(this.#parts);
@@ -108,7 +108,10 @@ export class PeerService {
     });
   }
 
-  /** What strangers and removed nodes send changes nothing (I24). */
+  /**
+   * Checks the sender first, so that unknown and removed nodes cannot change anything (invariant
+   * I24).
+   */
   #handle(kind: number, service: Service, handler: Handler): void {
     this.#parts.transport.handle(kind, (request) => {
       this.#refuse(request.from, service);

@@ -1,6 +1,7 @@
 /**
- * Any node takes any request (Dynamo 4.4). It coordinates reads itself. All writes of a key meet at
- * one node (`routes.ts`): if that is another one they are sent there, and go no further.
+ * The coordinator of a multi-node ring. Any node accepts any request (Dynamo 4.4) and coordinates
+ * reads itself. All writes to a key go through one coordinator (`routes.ts`), at most one
+ * forwarding hop away.
  */
 import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
@@ -79,67 +80,76 @@ export interface RingCoordinatorDeps {
   readonly trees: SlotHashes;
   readonly locator: Locator;
   readonly counts: OperationCounts;
-  /** Under the ring key, so that no client can make two states look alike. */
+  /** A hash keyed with the ring key, so that clients cannot craft digest collisions. */
   readonly mac: (bytes: Buffer) => Buffer;
-  /** The highest stamp that this node knows. */
+  /** Returns the highest timestamp that this node has seen. */
   readonly newestStamp: () => Stamp;
-  /** Takes over the layouts of a member that uses a newer one. */
+  /** Fetches and adopts the layouts of a member that has a newer one. */
   readonly catchUp: (member: number) => Later<void>;
-  /** The current settings. */
   readonly settings: () => OperationSettings;
   /** Paces background work. */
   readonly background: AdmissionController;
   readonly expiries: Expiries;
   readonly longWaits: LongWaits;
-  /** Limits the operations of this node's clients. */
+  /** Limits the concurrent operations of this node's clients. */
   readonly throttle: Throttle;
-  /** Everything that this node has begun, for clients and for peers. */
+  /** All operations in flight on this node, for clients and for peers. */
   readonly underWay: UnderWay;
-  /** What it has begun to decide, until W nodes hold it (`retirement.ts`). */
+  /**
+   * Writes that this node is coordinating and that have not reached W replicas yet
+   * (`retirement.ts`).
+   */
   readonly decisions: UnderWay;
   readonly undelivered: Undelivered;
   readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
-  /** Which other members coordinate. */
+  /** Reports which other members act as coordinators. */
   readonly terms: TermsView;
-  /** Whether this node does. */
+  /** Reports whether this node acts as a coordinator. */
   readonly succession: LeadershipView;
-  /** Keeps the order of what is sent to other coordinators. */
+  /** Preserves the order of requests forwarded to other coordinators. */
   readonly holdBack: HoldBack;
-  /** Waits as long as a healthy node takes to answer. */
+  /** Timers for hedged requests, which fire after the response time of a healthy node. */
   readonly hedge: DelayLine;
-  /** Waits for `request-timeout-ms`. */
+  /** Timers that fire after `request-timeout-ms`. */
   readonly deadline: DelayLine;
 }
 
 export interface RingCoordinatorOptions {
   /**
-   * What an EXEC does: it reads what the batch before it is still writing, and a plain SET whose
-   * coordinator fell silent is not sent to the next.
+   * True for the coordinator used inside EXEC. Its reads see writes of the previous batch that are
+   * still in flight, and a plain SET is not retried on the next owner if its coordinator stops
+   * responding.
    */
   readonly isBatched: boolean;
-  /** The database of cluster clients is only its slots; left out: the whole ring's. */
+  /**
+   * In Redis Cluster mode, restricts scans and counts to this node's slots. Otherwise they cover
+   * the ring.
+   */
   readonly ownSlots?: OwnSlots | undefined;
 }
 
 interface Attempt {
-  /** See `HandedOver`. */
+  /** True if the write may be rerouted when its coordinator steps down; see `HandedOver`. */
   readonly mayBeginAnew: boolean;
-  /** When the request came, by the monotonic clock. */
+  /** Arrival time of the request, on the monotonic clock. */
   readonly sinceMs: number;
-  /** See `ForwardPlan`. */
+  /** The group of in-flight operations in which the write is counted; see `ForwardPlan`. */
   readonly cohort?: Cohort | undefined;
 }
 
 type StartWrite<T> = (attempt: Attempt) => Later<T>;
 
-/** A write of a client, until it is answered. */
+/** The state of a client write across its attempts. */
 interface Write<T> {
   readonly ticket: Ticket;
   readonly place: Place;
   readonly start: StartWrite<T>;
-  /** How often it may still begin anew. */
+  /** Number of times that the write may still be rerouted. */
   timesLeft: number;
-  /** It has come to the throttle before, where later writes may wait by now. */
+  /**
+   * True if the write has reached the throttle before, so it must go ahead of later writes queued
+   * there.
+   */
   hadRoom: boolean;
 }
 
@@ -197,7 +207,10 @@ export class RingCoordinator implements Coordinator {
     return this.#run(place, () => this.#recordOf(place, r));
   }
 
-  /** An EXEC holds its keys, so what it asks for must not wait behind what waits for them. */
+  /**
+   * Operations inside EXEC bypass the throttle. EXEC holds slot locks, so queuing behind operations
+   * that wait for those locks would deadlock.
+   */
   #run<T>({ slot }: Place, start: () => Later<T>): Later<T> {
     const { throttle } = this.#parts;
     return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
@@ -213,7 +226,10 @@ export class RingCoordinator implements Coordinator {
     return this.#try({ ticket, place, start, timesLeft: timesAnew, hadRoom: false });
   }
 
-  /** Begins it once it overtakes nothing and there is room; again if it is refused. */
+  /**
+   * Starts the write once ordering and the throttle allow it, and retries it if the coordinator has
+   * changed.
+   */
   #try<T>(write: Write<T>): Later<T> {
     const { holdBack, throttle, underWay } = this.#parts;
     const { ticket, place, timesLeft } = write;
@@ -239,8 +255,8 @@ export class RingCoordinator implements Coordinator {
   }
 
   /**
-   * What came before this node stood still is not begun after it: its client may have sent it to
-   * another node, and later writes may have come.
+   * Tries the write after `wait`, unless this process has stalled since the write arrived. In that
+   * case the client may have retried on another node, and later writes may have been applied.
    */
   #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
     return wait.then(() => {
@@ -272,7 +288,7 @@ export class RingCoordinator implements Coordinator {
     return this.#runWrite(place, (attempt) => this.#put(place, asked, attempt));
   }
 
-  /** `gated-coordinator.ts` holds the keys meanwhile. */
+  /** Locking is provided by `gated-coordinator.ts`. */
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
@@ -296,7 +312,10 @@ export class RingCoordinator implements Coordinator {
     return this.#ownSlots(db, extent)?.count(this.#parts) ?? countRing(this.#parts, db);
   }
 
-  /** Functions lie in a database of their own, which every node needs whole. */
+  /**
+   * Only the cluster database is restricted by slot. Functions are stored in a separate database,
+   * which every node needs in full.
+   */
   #ownSlots(db: number, extent: Extent = 'own slots'): OwnSlots | undefined {
     const isShown = db === clusterDatabase && extent === 'own slots';
     return isShown ? this.#options.ownSlots : undefined;
@@ -340,7 +359,10 @@ export class RingCoordinator implements Coordinator {
     return explain(this.#parts, this.#parts.locator.locateIn(db, key, element));
   }
 
-  /** The usual SET, which is done with what it borrows at once; undefined: this is another one. */
+  /**
+   * Fast path for a plain SET coordinated locally, which consumes its borrowed buffers
+   * synchronously. Returns undefined if it does not apply.
+   */
   #overwrite(
     place: Place,
     update: Update,
@@ -405,7 +427,7 @@ export class RingCoordinator implements Coordinator {
   }
 }
 
-/** The node that was to decide the write coordinates no more, and has not begun it. */
+/** True if the target node is no longer the coordinator and did not start the write. */
 function hasNotBegun(error: unknown): error is RedisError {
   return error instanceof HandedOver || hasCode(error, 'not-coordinator');
 }

@@ -1,8 +1,8 @@
 /**
- * FLUSHDB and FLUSHALL over the ring (rule: flush by stamp): one stamp above everything that any
- * reachable member has given out empties the databases wherever it is known. As with any write, W
- * members must be there. Those that are down hear of it later, with the first ping or message; one
- * that was asked and did not confirm leaves the outcome uncertain.
+ * Implements FLUSHDB and FLUSHALL across the ring (rule: flush by stamp). A flush is a timestamp
+ * higher than any that a reachable member has issued, and it empties the databases on every node
+ * that learns of it. Like any write, it requires W members. Members that are down learn of it from
+ * their next ping or message. If a contacted member does not acknowledge, the outcome is uncertain.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -29,8 +29,8 @@ interface FlushParts extends AskingParts {
 }
 
 /**
- * A member decides on what was there until the flush reaches it. What it writes in so many
- * milliseconds is hidden as well: else an INCR would carry the old value over.
+ * A member keeps executing writes against the old data until the flush reaches it. Writes within
+ * this window are hidden too; otherwise an INCR could carry an old value across the flush.
  */
 const onItsWayMs = 250;
 
@@ -40,14 +40,14 @@ export async function flushRing(parts: FlushParts, dbs: readonly number[]): Prom
 }
 
 /**
- * The highest stamp that any member gives out before it hears of a flush that is sent now. Refuses
- * if too few members are there to empty these databases.
+ * Returns the highest timestamp that any member can issue before a flush sent now reaches it.
+ * Throws if too few members are up to flush these databases.
  */
 export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Stamp> {
   const { ring, store, counts, settings, system } = parts;
   if (store.state === 'fenced') {
     throw new RedisError(
-      `CLUSTERDOWN need ${ring.active.length} members, this one takes no writes`,
+      `CLUSTERDOWN need ${ring.active.length} members, but this node is not accepting writes`,
     );
   }
   const asked = countAsked(parts);
@@ -62,13 +62,17 @@ export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): P
     decode: decodeStamp,
     timeoutMs: settings().timeoutMs / 2,
   });
-  // A member that is cut off would lose writes that it takes after the flush is answered.
+  // Use a future timestamp only if all members responded. A partitioned member would lose writes
+  // that it accepts after the flush returns.
   const areAll = newest.length >= ring.active.length;
   const ahead = areAll ? stampOf(system.clock.wallMs() + onItsWayMs) : 0;
   return Math.max(ahead, ...newest.map(({ answer }) => answer));
 }
 
-/** In force at this node at once; settles when all members that are there have confirmed. */
+/**
+ * Applies the flush locally at once, and resolves when all members that are up have acknowledged
+ * it.
+ */
 export async function sendFlush(parts: FlushParts, request: FlushRequest): Promise<void> {
   const { replica, counts, settings } = parts;
   const asked = countAsked(parts);
@@ -93,7 +97,7 @@ export function encodeFlush({ stamp, dbs }: FlushRequest): Buffer {
 }
 
 export function decodeFlush(body: Buffer): FlushRequest {
-  const reader = new ByteReader('a flush', body);
+  const reader = new ByteReader('a flush request', body);
   const stamp = reader.stamp();
   return { stamp, dbs: [...reader.bytes(reader.varint())] };
 }
@@ -103,5 +107,5 @@ export function encodeStamp(stamp: Stamp): Buffer {
 }
 
 function decodeStamp(body: Buffer): Stamp {
-  return new ByteReader('a stamp', body).stamp();
+  return new ByteReader('a timestamp', body).stamp();
 }

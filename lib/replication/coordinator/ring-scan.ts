@@ -1,16 +1,15 @@
 /**
- * SCAN, KEYS, RANDOMKEY and DBSIZE over the ring.
+ * Implements SCAN, KEYS, RANDOMKEY and DBSIZE across the ring.
  *
- * A page of SCAN asks every member that is up for its next records in the one order of the ring,
- * and merges those of owners: of each key the newest winner says whether it is there. It reaches as
- * far as the shortest answer, and is given only if each partition it passes has been asked of N-W+1
- * owners, so that at least one of them holds every acknowledged write. Nothing is remembered
- * between pages. Members that are not yet or no longer owners do not count, because they may hold
- * keys that were deleted long ago.
+ * For each SCAN page, every live member returns its next records in the ring-wide key order. The
+ * owners' entries are merged, and the newest winning sibling determines whether a key exists. The
+ * page ends where the shortest response ends. N-W+1 owners of each partition in the page must
+ * respond, so that every acknowledged write is seen. No state is kept between pages. Entries from
+ * future and former owners are ignored, because they may include keys deleted long ago.
  *
- * DBSIZE adds up what the members of the layout count that is read from, each key N times; what an
- * old owner has not given up yet is among it. While members are down it is what the others hold,
- * scaled by the share of the places that they own.
+ * DBSIZE sums the counts of the members in the read layout, which count each key N times, and
+ * includes records that a former owner has not dropped yet. While members are down, the sum is
+ * scaled by the fraction of partition replicas that the remaining members own.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -39,10 +38,10 @@ export interface ScanParts extends AskingParts {
 
 export interface ScanRequest {
   readonly db: number;
-  /** Position: slot * 2^32 + hash32. */
+  /** The start position, slot * 2^32 + hash32. */
   readonly from: number;
   readonly count: number;
-  /** Only these slots; all if left out. */
+  /** Restricts the scan to these slots. Defaults to all slots. */
   readonly slots?: SlotSet | undefined;
 }
 
@@ -58,7 +57,7 @@ export async function scanRing(
     decode: decodePage,
     timeoutMs: Math.max(0, endMs - system.clock.monotonicMs()),
   });
-  // The layout has changed, and an owner in the new one may have answered before it was filled.
+  // The layout has changed, and a new owner may have responded before it finished bootstrapping.
   if (ring.reading !== reading) return scanRing(parts, request, endMs);
   const next = Math.min(...answers.map(({ answer }) => answer.next ?? positionEnd));
   const gap = gapIn(parts, request, { to: next, answered: answers.map(({ member }) => member) });
@@ -81,7 +80,7 @@ export async function scanRing(
   };
 }
 
-/** This node's part of a page. */
+/** Returns this node's contribution to a SCAN page. */
 export function ownPage(
   { scanner }: { readonly scanner: Scanner },
   request: ScanRequest,
@@ -95,7 +94,7 @@ function isNewer(a: RingEntry, b: RingEntry): boolean {
   return a.stamp !== b.stamp ? a.stamp > b.stamp : !a.visible;
 }
 
-/** The refusal, if too few owners of some partition have answered. */
+/** Returns an error if too few owners of any partition in the range have responded. */
 function gapIn(
   { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
   { db, from, slots }: Omit<ScanRequest, 'count'>,
@@ -139,10 +138,10 @@ export async function countRing(
   return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires), mayBeMore };
 }
 
-/** Kept, because clients ask for INFO when they connect, and that counts every database. */
+/** Cached because clients send INFO when they connect, which counts the keys of every database. */
 const knownLoads = new WeakMap<Layout, ReadonlyMap<string, number>>();
 
-/** How many places each member has, by its id. */
+/** Returns the number of partition replicas that each member owns, by member id. */
 function loadsOf(layout: Layout): ReadonlyMap<string, number> {
   const known = knownLoads.get(layout);
   if (known !== undefined) return known;
@@ -157,7 +156,7 @@ export function ownCounts({ store }: { readonly store: Store }, db: number): Dat
   return { keys: store.tally(tallyLive(db)), expires: store.tally(tallyExpiring(db)) };
 }
 
-/** Asks members in a random order until one holds a key that it owns. */
+/** Queries members in random order until one returns a key that it owns. */
 export async function randomKeyOfRing(parts: ScanParts, db: number): Promise<Buffer | undefined> {
   const { ring, scanner, system, transport, settings } = parts;
   const left = ring.active.filter((member) => !ring.isDown(member));
@@ -189,7 +188,7 @@ export function decodeScan(body: Buffer): ScanRequest {
   const request = { db: reader.byte(), from: reader.stamp(), count: reader.varint() };
   const rest = reader.rest();
   if (rest.length === 0) return request;
-  if (rest.length !== slotSetBytes) throw reader.error('has a part of a set of slots');
+  if (rest.length !== slotSetBytes) throw reader.error('has a slot bitmap of the wrong length');
   return { ...request, slots: new SlotSet(own(rest)) };
 }
 
@@ -208,7 +207,7 @@ export function encodePage({ next, entries }: RingPage): Buffer {
 }
 
 export function decodePage(body: Buffer): RingPage {
-  const reader = new ByteReader('a page of a scan', own(body));
+  const reader = new ByteReader('a scan response', own(body));
   const next = reader.stamp();
   const count = reader.varint();
   const entries: RingEntry[] = [];
@@ -222,9 +221,9 @@ export function decodePage(body: Buffer): RingPage {
   return { next: next >= positionEnd ? undefined : next, entries };
 }
 
-/** Decodes the database in requests for counts and for a random key. */
+/** Decodes the database number in a `count` or `randomKey` request. */
 export function decodeDatabase(body: Buffer): number {
-  return new ByteReader('a request about a database', body).byte();
+  return new ByteReader('a database request', body).byte();
 }
 
 export function encodeCounts({ keys, expires }: DatabaseCounts): Buffer {
@@ -232,6 +231,6 @@ export function encodeCounts({ keys, expires }: DatabaseCounts): Buffer {
 }
 
 function decodeCounts(body: Buffer): DatabaseCounts {
-  const reader = new ByteReader('the counts of a database', body);
+  const reader = new ByteReader('a key count response', body);
   return { keys: reader.stamp(), expires: reader.stamp() };
 }

@@ -1,9 +1,9 @@
 /**
- * WAIT for many keys: how many owners hold everything that was acknowledged in a slot, told by the
- * hashes of whole slots. The answers are lower bounds.
+ * Implements WAIT for many keys. Compares slot hashes to compute a lower bound on the number of
+ * owners that have every acknowledged write in a slot.
  *
- *   request  a set of slots (`SlotSet`)
- *   answer   u8 flags | the hash of each of these slots, as two i32; none while they are not known
+ *   request   a slot bitmap (`SlotSet`)
+ *   response  u8 flags | each slot's hash as two i32, omitted while the trees are rebuilding
  */
 import { own } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -18,28 +18,32 @@ interface HashParts {
   readonly trees: SlotHashes;
 }
 
-/** The member keeps a hint that was counted as a copy, and that no owner may have yet. */
+/** Set if the member has a hint that counted toward W, whose write may not be on any owner yet. */
 const bearsLoad = 1;
 const flagBytes = 1;
 const hashBytes = 8;
 
 /**
- * The owners that have a write which `w` of `ownersCount` have acknowledged: those with the same
- * hash, if they are too many to be only those that have not acknowledged. 0: there are none such.
+ * Counts the owners known to have a write that `w` of `ownersCount` acknowledged. A group with
+ * equal hashes qualifies if it is large enough to include an acknowledging owner. Returns 0 if no
+ * group does.
  */
 export function holdersAmong<T>(hashes: readonly T[], ownersCount: number, w: number): number {
   const alike = hashes.map((hash) => hashes.filter((other) => other === hash).length);
   return Math.max(0, ...alike.filter((count) => count + w > ownersCount));
 }
 
-/** The holders of each of `slots`, which are in ascending order and were written with this W. */
+/**
+ * Counts the up-to-date replicas of each slot. `slots` must be ascending and written with quorum
+ * `w`.
+ */
 export async function holdersOfSlots(
   parts: AskingParts & HashParts,
   slots: readonly number[],
   w: number,
 ): Promise<readonly number[]> {
   const { ring } = parts;
-  // Before the hashes, or a hint could be delivered unseen between two answers.
+  // Check hints before hashes; otherwise a hint could be delivered unnoticed between two responses.
   const hashes = (await areHintsDelivered(parts)) ? await askFor(parts, slots) : undefined;
   return slots.map((slot, at) => {
     const owners = ring.ownersOf(slot);
@@ -48,9 +52,9 @@ export async function holdersOfSlots(
   });
 }
 
-/** The answer of this node. */
+/** Builds this node's response to a `slotHashes` request. */
 export function ownSlotHashes({ hints, trees }: HashParts, request: Buffer): Buffer {
-  if (request.length !== slotSetBytes) throw new RedisError('ERR this is no set of slots');
+  if (request.length !== slotSetBytes) throw new RedisError('ERR invalid slot bitmap');
   const slots = trees.complete ? [...new SlotSet(request)] : [];
   const answer = Buffer.alloc(flagBytes + slots.length * hashBytes);
   let at = answer.writeUInt8(hints.loadBearing > 0 ? bearsLoad : 0);
@@ -61,7 +65,10 @@ export function ownSlotHashes({ hints, trees }: HashParts, request: Buffer): Buf
   return answer;
 }
 
-/** Whether every member that is up says so; one of an older release does not. */
+/**
+ * True if every live member reports that it has no hints that counted toward W. Older releases
+ * cannot report this.
+ */
 async function areHintsDelivered(parts: AskingParts & HashParts): Promise<boolean> {
   const { ring } = parts;
   const answers = await askFor(parts, []);

@@ -1,14 +1,14 @@
 /**
- * Fills a new owner with the records from before it became one (rule: layout change). It copies
- * from every old owner that can be reached, and from at least N - W + 1 of them, so that one of
- * them holds each acknowledged write. New writes are sent to it anyway, and merging makes the order
- * irrelevant. A partition counts as filled once everything is on the disk.
+ * Bootstraps a new owner with the existing records of its partitions (rule: layout change). It
+ * copies from every reachable old owner, and from at least N - W + 1 of them, so that it receives
+ * each acknowledged write. New writes are replicated to it directly, and merging makes the order
+ * irrelevant. A partition is complete once all its records are synced to disk.
  *
- * Neighbouring partitions with the same old owners are filled together. These are asked one after
- * another, because each sends only what the ones before it did not have. Failures are retried for
- * ever: no client reads from here before all is filled, so they cost only time. In the first rounds
- * every old owner that is up must succeed, because it may hold writes that were never acknowledged;
- * later N - W + 1 are enough.
+ * Adjacent partitions with the same old owners are copied as one range. The sources are queried
+ * sequentially, so that each sends only the slots that still differ. Failures are retried
+ * indefinitely and only cost time, because clients do not read from the new owner yet. In the first
+ * rounds every live old owner must succeed, since it may hold unacknowledged writes. After that, N
+ * - W + 1 suffice.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
@@ -27,17 +27,20 @@ interface FillingParts extends PullParts {
 }
 
 export interface FillingOptions {
-  /** Partitions of the newest layout that this node has yet to fill, ascending. */
+  /**
+   * Returns the partitions of the newest layout that this node has yet to bootstrap, in ascending
+   * order.
+   */
   pending(): readonly number[];
-  /** Notes that these partitions are filled; settles once that is on the disk. */
+  /** Marks the partitions as bootstrapped. Resolves once that is on disk. */
   filled(partitions: readonly number[]): Later<void>;
   /** The old owners of a partition. */
   sourcesOf(partition: number): readonly number[];
-  /** How many of them are needed: N - W + 1 of the layout in which they own it. */
+  /** Returns the number of sources required: N - W + 1 in the old layout. */
   needed(partition: number): number;
 }
 
-/** Neighbouring partitions with the same sources. */
+/** Adjacent partitions with the same sources. */
 interface Run {
   readonly first: number;
   readonly partitions: readonly number[];
@@ -45,13 +48,16 @@ interface Run {
 }
 
 const periodMs = 200;
-/** The longest run; one that fails begins anew, so it must not be too long. */
+/** Limits the work lost when a range fails and has to be restarted. */
 const runPartitionsMax = 64;
-/** How many runs are noted as filled together. */
+/** Number of ranges whose completion is persisted together. */
 const runsNoted = 64;
-/** How many runs are filled at once, because each mostly waits for its sources. */
+/** Ranges are copied concurrently because each spends most of its time waiting for its sources. */
 const runsAtOnce = 16;
-/** For how many rounds without progress every old owner that is up must succeed. */
+/**
+ * Number of rounds without progress after which N - W + 1 sources suffice, instead of all live
+ * ones.
+ */
 const patientRounds = 15;
 const stalledMs = 30_000;
 
@@ -61,11 +67,11 @@ export class Filling {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
-  /** The number of rounds in a row that have filled nothing. */
+  /** Number of consecutive rounds in which no partition was completed. */
   #idleRounds = 0;
   #progressAtMs = 0;
-  /** Why the last source failed. */
-  #reason = 'no member was asked';
+  /** The reason for the most recent failure, for logging. */
+  #reason = 'no source has been contacted';
 
   constructor(parts: FillingParts, options: FillingOptions) {
     this.#parts = parts;
@@ -78,7 +84,9 @@ export class Filling {
     ring.onChange(() => this.#look());
   }
 
-  /** Settles when nothing is under way any more; running calls end with the links. */
+  /**
+   * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -107,7 +115,7 @@ export class Filling {
     else this.#stalled();
   }
 
-  /** Fills these runs; true if some of them succeeded. */
+  /** Copies the ranges and persists their completion. Returns true if at least one succeeded. */
   async #fillAll(runs: readonly Run[]): Promise<boolean> {
     const { ring, store } = this.#parts;
     const { version } = ring;
@@ -128,7 +136,7 @@ export class Filling {
     }
   }
 
-  /** Fills one run; true if enough old owners have sent all their records. */
+  /** Copies one range. Returns true if enough old owners sent all their records. */
   async #fill({ first, partitions, sources }: Run): Promise<boolean> {
     const { ring } = this.#parts;
     const slotsEach = slotCount / ring.reading.partitions;
@@ -136,7 +144,7 @@ export class Filling {
     const askable = sources.filter((source) => source !== ring.self && !ring.isDown(source));
     const needed = this.#options.needed(first);
     if (askable.length < needed) {
-      this.#reason = `${askable.length} of ${needed} old owners can be reached`;
+      this.#reason = `only ${askable.length} of the ${needed} required previous owners are reachable`;
       return false;
     }
     let pulled = 0;
@@ -145,7 +153,7 @@ export class Filling {
     return pulled >= Math.max(wanted, needed);
   }
 
-  /** Copies all records of these slots from one old owner; true if that succeeded. */
+  /** Copies all records in `slots` from one old owner. Returns true on success. */
   async #pull(source: number, slots: Slots): Promise<boolean> {
     const { ring, system } = this.#parts;
     const { version } = ring;
@@ -155,7 +163,7 @@ export class Filling {
     } catch (error) {
       if (!mayPass(error)) throw error;
       this.#reason = `${ring.nameOf(source)}: ${error.message}`;
-      system.log.verbose('a transfer will be tried again', { reason: this.#reason });
+      system.log.verbose('partition transfer failed and will be retried', { reason: this.#reason });
       return false;
     }
   }
@@ -188,6 +196,9 @@ export class Filling {
     if (clock.monotonicMs() - this.#progressAtMs < stalledMs) return;
     this.#progressAtMs = clock.monotonicMs();
     const partitions = this.#options.pending().length;
-    log.warning('partitions wait for their old owners', { partitions, reason: this.#reason });
+    log.warning('partition bootstrap is stalled, waiting for the previous owners', {
+      partitions,
+      reason: this.#reason,
+    });
   }
 }

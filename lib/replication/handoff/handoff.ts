@@ -1,14 +1,14 @@
 /**
- * Delivers hints (Dynamo 4.6). As soon as a target answers again, and every second while there are
- * hints for it, they are sent in the order of their keys, a bounded number at a time. A hint is
- * deleted only after the target has confirmed it from its disk, and only if it is still what was
- * delivered: a write that came meanwhile waits for the next round.
+ * Hinted handoff (Dynamo 4.6). Hints are delivered as soon as their target is back up, and then
+ * every second while any remain. They are sent in key order with bounded concurrency. A hint is
+ * deleted only after the target has synced it to disk, and only if it is unchanged; a hint updated
+ * in the meantime waits for the next round.
  *
- * After a change of the layout the target of a hint may no longer own the key, or may be gone. Such
- * stray hints are looked for after each change and sent to all current owners of the key.
+ * After a layout change, a hint's target may have left or may no longer own the key. Such stray
+ * hints are found after each change and sent to all current owners of the key.
  *
- * Only time, the target's return and changes of the layout trigger this, never idleness, so a
- * holder under constant load delivers too (OpenRiak #48, scylla #18761).
+ * Delivery is triggered by timers, recovering targets and layout changes, never by idleness, so a
+ * node under constant load still delivers its hints (OpenRiak #48, scylla #18761).
  */
 import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -33,9 +33,9 @@ interface HandoffParts extends AskingParts {
 }
 
 const periodMs = 1000;
-/** How many hints for one target may be under way. */
+/** Maximum number of hints in flight per target. */
 const inFlightMax = 64;
-/** The time between two searches while stray hints could not be delivered. */
+/** Interval between searches while stray hints remain undelivered. */
 const searchMs = 5000;
 
 export class Handoff {
@@ -45,11 +45,11 @@ export class Handoff {
   #timer: Timer | undefined;
   #searching: Promise<void> | undefined;
   #searchedAtMs = Number.NEGATIVE_INFINITY;
-  /** By target: the layouts for which its hints were searched and none is stray. */
+  /** For each target, the layouts under which a search left no stray hints. */
   readonly #searched = new Map<string, readonly Layout[]>();
   #stopped = false;
 
-  /** `mayBeOld`: whether the hints may be those of an old disk (refill.ts). */
+  /** `mayHaveStaleDisk` returns true if the hints may come from an outdated disk (refill.ts). */
   constructor(parts: HandoffParts, mayBeOld: () => boolean) {
     this.#parts = parts;
     this.#mayBeOld = mayBeOld;
@@ -69,7 +69,7 @@ export class Handoff {
     await Promise.all([...this.#running.values(), this.#searching]);
   }
 
-  /** Called when a member answers again. */
+  /** Starts delivering hints to a member that is reachable again. */
   peerBack(member: number): void {
     if (this.#stopped || this.#running.has(member) || this.#parts.hints.pending === 0) return;
     const target = this.#parts.ring.idBytesOf(member);
@@ -94,8 +94,8 @@ export class Handoff {
   }
 
   /**
-   * Searches the hints of every target for stray ones: once for each set of layouts, and again
-   * while some cannot be delivered or the target owns nothing any more.
+   * Searches each target's hints for strays, once per layout change. The search is repeated while
+   * some cannot be delivered or the target is no longer an active member.
    */
   async #search(): Promise<void> {
     const { ring, hints, system } = this.#parts;
@@ -110,13 +110,13 @@ export class Handoff {
       }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      system.log.verbose('the search for stray hints was put off', { reason: error.message });
+      system.log.verbose('search for stray hints postponed', { reason: error.message });
     }
   }
 
   /**
-   * Calls `handOver` for every hint for one target; false if one call returned false. Stops early
-   * if a call fails; the next search continues.
+   * Calls `deliver` for each hint for `target`, and returns true if all calls did. Stops at the
+   * first error, leaving the rest for the next round.
    */
   async #walk(target: Buffer, handOver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
     const { hints, system, background } = this.#parts;
@@ -136,7 +136,7 @@ export class Handoff {
     } catch (error) {
       if (!isPassing(error)) throw error;
       const fields = { target: target.toString('hex'), reason: error.message };
-      system.log.verbose('handoff put off', fields);
+      system.log.verbose('hinted handoff postponed', fields);
     }
     return false;
   }
@@ -149,7 +149,7 @@ export class Handoff {
         await this.#handOver(target, hint, [member]);
         return true;
       } catch (error) {
-        // This one waits until the row there is repaired; those behind it do not.
+        // Keep this hint until the target has repaired its row, but continue with the others.
         if (isCorruptThere(error)) return false;
         throw error;
       }
@@ -159,8 +159,8 @@ export class Handoff {
   }
 
   /**
-   * Sends a hint to all owners, unless its target is another member that is one of them. Earlier
-   * versions could ask a node to keep one for itself.
+   * Sends a stray hint to all current owners. Does nothing if its target is a peer that still owns
+   * the key. The target can be this node itself, because older releases created such hints.
    */
   async #sendOn(member: number, target: Buffer, hint: Hint): Promise<boolean> {
     const { ring } = this.#parts;
@@ -188,7 +188,6 @@ export class Handoff {
   }
 }
 
-/** No member has this number. */
 const notAMember = -1;
 
 function isPassing(error: unknown): error is PeerError | StoreError {

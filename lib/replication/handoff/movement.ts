@@ -1,7 +1,7 @@
 /**
- * Moves records between members: hints to their targets (`handoff.ts`), and partitions when the
- * layout changes. A new owner fills itself from the old ones (`filling.ts`, `transfers.ts`); an old
- * owner drops its records when all new ones hold them (`offload.ts`).
+ * Moves data between members: hints to their targets (`handoff.ts`), and partitions when the layout
+ * changes. A new owner bootstraps from the old owners (`filling.ts`, `transfers.ts`). An old owner
+ * drops its records once all new owners have them (`offload.ts`).
  */
 import { isLater, type Later, nothing } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -30,11 +30,13 @@ interface MovementParts extends AskingParts {
 }
 
 export interface MovementOptions extends Pick<OffloadOptions, 'heldByAll'> {
-  /** The lowest W in use: how many owners hold each acknowledged write. */
+  /**
+   * Returns the lowest W in use, which is the minimum number of copies of an acknowledged write.
+   */
   leastW(): number;
-  /** Whether another process runs as this node. */
+  /** True if another process is running with this node's identity. */
   hasTwin(): boolean;
-  /** Whether this node decides on no key any more that others have got. */
+  /** True once this node has stopped coordinating all keys that moved to other nodes. */
   hasRetired(): boolean;
 }
 
@@ -47,7 +49,7 @@ export class Movement {
   readonly #filling: Filling;
   readonly #offload: Offload;
   readonly #refill: Refill;
-  /** Settles once all writes that began under an older layout are committed. */
+  /** Resolves once all writes that started under an older layout are committed. */
   #barrier: Later<void> = undefined;
   #version: number;
   #isJudged = false;
@@ -93,54 +95,58 @@ export class Movement {
     this.#offload.start();
   }
 
-  /** Running calls end with the links. */
+  /** Stops all background tasks. Outstanding peer calls fail when the links close. */
   async stop(): Promise<void> {
     const parts = [this.#handoff, this.#filling, this.#offload, this.#refill];
     await Promise.all(parts.map((part) => part.stop()));
   }
 
-  /** The members know that this node's disk has gone back. */
+  /** Wipes and rebuilds this node. Called when peers report that its disk was rolled back. */
   fillAnew(): void {
     this.#refill.begin();
   }
 
   /**
-   * A process that waited to empty its disk may have taken a layout meanwhile. Older members see
-   * that this node fills itself, take it for emptied, and report nothing.
+   * Resumes a wipe that a previous process left unfinished. That process may have adopted a layout
+   * while it waited. Members on older releases then see this node bootstrapping, assume that it was
+   * wiped, and no longer report its disk.
    */
   async resumeEmptying(): Promise<void> {
     if (await isOldDisk(this.#parts.store)) this.#refill.begin();
   }
 
-  /** Whether this node is about to delete everything it holds. */
+  /** True if this node is deleting all its data for a rebuild, or is about to. */
   get isEmptying(): boolean {
     return this.#refill.isEmptying;
   }
 
-  /** Every member has taken a ping of this process, or has had the time to refuse one. */
+  /**
+   * Called once every member has accepted a ping from this process or has had time to reject its
+   * disk.
+   */
   judged(): void {
     this.#isJudged = true;
   }
 
   /**
-   * Whether the disk may be an old copy. Its records and hints are then not handed on: a member
-   * that has started since does not remember the disk, and would take them.
+   * True if the disk may be an outdated copy. Its records and hints must then not be sent to peers:
+   * a member that has restarted cannot detect the rollback and would accept them.
    */
   get mayBeOld(): boolean {
     return !this.#isJudged || this.isEmptying;
   }
 
-  /** Called when a member answers again. */
+  /** Called when a member becomes reachable again. */
   peerBack(member: number): void {
     this.#handoff.peerBack(member);
   }
 
-  /** Whether this node still holds records that others should have. */
+  /** True if this node still holds hints or records that belong on other nodes. */
   get isPending(): boolean {
     return this.#offload.pending || this.#parts.hints.pending > 0;
   }
 
-  /** Whether this node has held no record of other owners since that moment. */
+  /** True if this node has held no records outside its own partitions since `atMs`. */
   isQuietSince(atMs: number): boolean {
     return this.#offload.isQuietSince(atMs);
   }
@@ -150,11 +156,14 @@ export class Movement {
     if (ring.version === this.#version) return;
     this.#version = ring.version;
     const settled = replica.rows.settled();
-    // A write that fails with the disk was never acknowledged.
+    // A failed commit can be ignored, because its writes were never acknowledged.
     this.#barrier = isLater(settled) ? settled.then(undefined, nothing) : settled;
   }
 
-  /** Checks links and not verdicts, because peers may not answer the pings of this node now. */
+  /**
+   * Checks connections rather than the failure detector, because peers may be rejecting this node's
+   * pings.
+   */
   #hasSources(): boolean {
     const { ring, transport } = this.#parts;
     return partitionsOwned(this.#topology.newest, this.#topology.selfId).every((partition) => {
@@ -164,7 +173,7 @@ export class Movement {
     });
   }
 
-  /** The old owners from which a new one is filled. */
+  /** Returns the old owners from which a partition is bootstrapped. */
   #sourcesOf(partition: number): readonly number[] {
     const { ring } = this.#parts;
     const slot = (partition * slotCount) / ring.reading.partitions;
@@ -173,7 +182,10 @@ export class Movement {
       .filter((owner) => owner !== ring.self && !this.#topology.isRemoved(ring.idOf(owner)));
   }
 
-  /** One of so many holds each acknowledged write; or all that still exist, if they are fewer. */
+  /**
+   * Returns N - W + 1, which guarantees a copy of each acknowledged write, capped at the number of
+   * remaining sources.
+   */
   #sourcesNeeded(partition: number): number {
     const { n } = this.#topology.oldest;
     const wanted = overlappingR(n, this.#options.leastW());

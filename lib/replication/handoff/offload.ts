@@ -1,13 +1,11 @@
 /**
- * Drops the records that this node no longer owns (rule: layout change). A record in a slot that
- * this node owns in no active layout is dropped once every owner of the slot has confirmed from its
- * disk that it holds this state or a newer one. An owner that does not is sent the record first. An
- * owner that is down delays only this.
+ * Drops the records that this node no longer owns in any active layout (rule: layout change). A
+ * record is dropped once every owner has confirmed that it has the same or a newer version on disk.
+ * Otherwise the record is sent to the owners first. An owner that is down delays only this cleanup.
  *
- * No progress is stored: the slots are searched at the start, after every change of the layouts,
- * and from time to time, which costs one seek for each empty run of slots. Nothing is dropped while
- * a change is under way, because it may make this node an owner again. Corrupt records are dropped,
- * not repaired.
+ * Progress is not persisted. The slots are scanned at startup, after each layout change and
+ * periodically, at the cost of one seek per empty range. Nothing is dropped during a layout change,
+ * which could make this node an owner again. Corrupt records are dropped rather than repaired.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -29,11 +27,11 @@ interface OffloadParts extends AskingParts {
 }
 
 export interface OffloadOptions {
-  /** Whether one layout is active again. */
+  /** True if no layout change is in progress, so that records may be dropped. */
   mayDrop(): boolean;
   /**
-   * The records that each of these members has on its disk in this state or a newer one. Fails as a
-   * call does.
+   * Returns the records that all `owners` have on disk in the same or a newer version. Rejects if a
+   * peer call fails.
    */
   heldByAll(
     owners: readonly number[],
@@ -42,17 +40,22 @@ export interface OffloadOptions {
 }
 
 const periodMs = 1000;
-/** The time to the next search if the last one found records that could not be dropped. */
+/** Delay until the next scan if some records could not be dropped. */
 const retryMs = 3000;
-/** The time to the next search if the last one found nothing. */
+/** Delay until the next scan if no records remain. */
 const idleMs = 60_000;
-/** How long to wait after a change: writes that began before it are committed by then. */
+/** Time after a layout change by which all writes that started before it are committed. */
 const quietMs = 2000;
-/** How many runs are offloaded at once, because each mostly waits for other owners. */
+/**
+ * Ranges are processed concurrently because each spends most of its time waiting for other owners.
+ */
 const runsAtOnce = 4;
-/** The longest run, so that a node that has left, and owns nothing, works on several. */
+/**
+ * Limits the size of a range, so that a node that owns nothing still has several to process
+ * concurrently.
+ */
 const runSlotsMax = slotCount / 16;
-/** The most records in one question to the owners, which answer it in one slice. */
+/** Size of one confirmation request, small enough for an owner to handle in one time slice. */
 const pageLimits = { bytes: 256 * 1024, rows: 128 } as const;
 
 export class Offload {
@@ -64,12 +67,15 @@ export class Offload {
   #stopped = false;
   #nextAtMs = 0;
   #pending = true;
-  /** When this node may last have held a record of other owners; monotonic clock. */
+  /**
+   * The last time, on the monotonic clock, at which this node may have held a record that it does
+   * not own.
+   */
   #foreignAtMs = Number.POSITIVE_INFINITY;
-  /** Counts changes of the layouts. */
+  /** Number of layout changes observed. */
   #changes = 0;
   #changedAtMs = Number.NEGATIVE_INFINITY;
-  /** How many records of other owners the last round has found. */
+  /** Number of unowned records found in the last round. */
   #found = 0;
   #layouts: readonly unknown[];
 
@@ -80,12 +86,12 @@ export class Offload {
     this.#layouts = parts.ring.layouts;
   }
 
-  /** Whether this node may still hold records that others should have; true until that is known. */
+  /** True until a scan has confirmed that this node holds only records that it owns. */
   get pending(): boolean {
     return this.#pending;
   }
 
-  /** Whether this node has held no record of other owners since that moment. */
+  /** True if this node has held no records outside its own partitions since `atMs`. */
   isQuietSince(atMs: number): boolean {
     return !this.#pending && this.#foreignAtMs < atMs;
   }
@@ -105,7 +111,9 @@ export class Offload {
     this.#look();
   }
 
-  /** Settles when nothing is under way any more; running calls end with the links. */
+  /**
+   * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -134,7 +142,7 @@ export class Offload {
       });
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      log.verbose('dropping records was put off', { reason: error.message });
+      log.verbose('cleanup of unowned records postponed', { reason: error.message });
       left += 1;
     }
     if (this.#stopped || changes !== this.#changes) return;
@@ -143,7 +151,7 @@ export class Offload {
     this.#nextAtMs = clock.monotonicMs() + (this.#pending ? retryMs : idleMs);
   }
 
-  /** Slots that this node owns in no active layout. */
+  /** Returns the slot ranges that this node does not own in any active layout. */
   #foreignRuns(): readonly Slots[] {
     const { ring } = this.#parts;
     const slotsEach = slotCount / ring.reading.partitions;
@@ -159,7 +167,7 @@ export class Offload {
     return runs;
   }
 
-  /** Offloads the records of these slots; returns how many are left. */
+  /** Hands off and drops the records in `slots`. Returns the number that remain. */
   async #offload(slots: Slots): Promise<number> {
     let left = 0;
     let behind: Buffer | undefined;
@@ -177,7 +185,7 @@ export class Offload {
   }
 
   /**
-   * Drops a corrupt record: the owners have it from each other, and here it would hold up every
+   * Drops a corrupt record. Its owners can get it from each other, and keeping it would fail every
    * scan.
    */
   async #giveUpCorrupt(place: Place): Promise<boolean> {
@@ -185,12 +193,17 @@ export class Offload {
     if (!this.#options.mayDrop() || ring.isOwner(place.slot)) return false;
     const hasGone = await replica.upkeep.dropCorrupt(place);
     if (hasGone) {
-      system.log.warning('gave up a damaged record that others own', { slot: place.slot });
+      system.log.warning('dropped a corrupt record that this node no longer owns', {
+        slot: place.slot,
+      });
     }
     return true;
   }
 
-  /** The records that the new owners have already: usually all, so that little must be sent. */
+  /**
+   * Returns the records that the new owners already have. Usually that is all of them, so few are
+   * sent.
+   */
   async #held(records: readonly PagedRecord[]): Promise<ReadonlySet<PagedRecord>> {
     const held = new Set<PagedRecord>();
     const byOwners = new Map<string, PagedRecord[]>();
@@ -198,7 +211,7 @@ export class Offload {
       const name = allOwnersOf(this.#parts, record.place.slot).join();
       byOwners.set(name, [...(byOwners.get(name) ?? []), record]);
     }
-    // All at once, so that an owner of several records syncs its disk once.
+    // Query concurrently, so that an owner in several groups syncs its disk only once.
     await Promise.all(
       [...byOwners.values()].map(async (some) => {
         const owners = allOwnersOf(this.#parts, some[0]?.place.slot ?? 0);
@@ -222,14 +235,15 @@ export class Offload {
       if (record.vv.length > 0 && !isHeld) {
         await pushSynced(this.#parts, place, record, owners);
       }
-      // This check and the drop must be in one turn: the drop then comes before later writes.
+      // The check and the drop must happen in the same tick, so that the drop precedes any later
+      // write.
       if (changes !== this.#changes || !this.#options.mayDrop() || ring.isOwner(place.slot)) {
         return false;
       }
       return await replica.upkeep.dropIfUnchanged(place, row);
     } catch (error) {
       if (!mayPass(error)) throw error;
-      system.log.debug('a record could not be given up', { reason: error.message });
+      system.log.debug('failed to hand off an unowned record', { reason: error.message });
       return false;
     }
   }

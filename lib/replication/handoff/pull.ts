@@ -1,6 +1,6 @@
 /**
- * Copies the records of some slots from another owner (transfers.ts), page by page. A source that
- * falls silent on the way is asked again for the page: what it has sent may have taken hours.
+ * Copies a slot range from another owner, page by page (transfers.ts). If the source stops
+ * responding, the current page is retried, because restarting could discard hours of progress.
  */
 import { own } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -30,19 +30,19 @@ export interface PullParts {
   readonly trees: SlotHashes;
 }
 
-/** The time for one page, which may hold a record with the longest value. */
+/** Timeout for one page, which may contain a value of the maximum size. */
 const timeoutMs = 30_000;
-/** How many records are merged in one slice. */
+/** Number of records merged per background time slice. */
 const recordsAtOnce = 64;
-/** For how long a silent source is asked again for a page, and how often. */
+/** How long, and at what interval, a page is retried when the source does not respond. */
 const patienceMs = 10_000;
 const againMs = 500;
 
 export interface PullOptions {
-  /** The version of the layout that the source must use. */
+  /** The layout version that the source must have adopted. */
   readonly version: number;
   readonly slots: Slots;
-  /** Whether slots with equal hashes may be skipped. */
+  /** True if slots whose Merkle hashes match may be skipped. */
   readonly skipsEqual: boolean;
   isOver(): boolean;
   /** Called for every record that the source has sent. */
@@ -50,8 +50,8 @@ export interface PullOptions {
 }
 
 /**
- * Returns false if it was stopped before the end. Fails as a call does, with a CodecError for an
- * unreadable answer, or with a StoreError.
+ * Returns false if the transfer was cancelled. Rejects with a PeerError, a StoreError, or a
+ * CodecError for a malformed response.
  */
 export async function pull(
   parts: PullParts,
@@ -77,7 +77,9 @@ export async function pull(
   return true;
 }
 
-/** A first page is asked for once: without it nothing is lost by beginning anew. */
+/**
+ * Fetches a page, with retries. The first page is not retried, since there is no progress to lose.
+ */
 async function pageBehind(
   behind: Buffer | undefined,
   parts: PullParts,

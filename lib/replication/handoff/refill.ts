@@ -1,19 +1,20 @@
 /**
- * Refills a node whose disk has gone back, as the others remember (cluster/membership/disk-memory.ts): a
- * restored backup, or a log that lost its end. Such a disk lacks writes, and may also hold too
- * much: values that were deleted and forgotten since, and hints that were delivered. Merging cannot
- * tell these from writes that the others missed. So the node deletes everything and fills itself
- * like a new owner (filling.ts).
+ * Rebuilds a node whose disk was rolled back, for example by a restored backup or a truncated log.
+ * Peers detect the rollback (cluster/membership/disk-memory.ts). Such a disk is missing writes, and
+ * may also hold delivered hints and deleted values whose tombstones have been purged. A merge
+ * cannot distinguish those from writes that the other owners missed, so the node wipes its data and
+ * bootstraps like a new owner (filling.ts).
  *
- * It begins only when enough other owners of all its partitions can be reached, and not if the
- * process that has written what this disk lacks still lives, on a copy of the directory. Until it
- * is filled it accepts copies of writes, but neither answers reads nor coordinates. Until it is
- * empty it sends no records and no hints: a member that has restarted would take them. Nor does any
- * node after its start, until the members have had the time to refuse its disk (movement.ts).
+ * The wipe starts only when enough other owners of every partition are reachable. It does not start
+ * if the process that made the missing writes is still running on a copy of the directory. Until
+ * the node is rebuilt, it accepts replicated writes but does not serve reads or coordinate. Until
+ * it is wiped, it sends no records or hints, because a restarted member would accept them. For the
+ * same reason, every node withholds them after startup until its peers have had time to reject its
+ * disk (movement.ts).
  *
- * The others know the disk by the number of its last batch. That grows with every start, and with
- * what is deleted here: a process that is killed meanwhile would leave a disk that looks as new as
- * theirs. So the number is kept until all is deleted, and the next process says it again.
+ * Peers detect a rollback by the disk's last batch number. Restarts and the wipe itself increase
+ * that number, so a crash during the wipe could make the disk look current. The original number is
+ * therefore persisted until the wipe completes, and the next process reports it again.
  */
 import { readU48, writeU48 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -39,31 +40,34 @@ interface RefillParts {
 }
 
 export interface RefillOptions {
-  /** Whether enough other owners can be reached to fill every partition of this node. */
+  /** True if enough other owners are reachable to rebuild every partition of this node. */
   hasSources(): boolean;
-  /** Whether another process runs as this node. */
+  /** True if another process is running with this node's identity. */
   hasTwin(): boolean;
-  /** Notes that this node holds no data any more; settles once that is on the disk. */
+  /** Records that this node's data has been wiped. Resolves once that is on disk. */
   emptied(): Later<void>;
 }
 
-export const mayBeOldDisk = 'BUSY this node does not know yet whether its disk is up to date';
+export const mayBeOldDisk = 'BUSY this node has not yet verified that its disk is up to date';
 
 const lookMs = 500;
-/** A twin has been heard by then. */
+/** Time allowed for detecting another process with the same identity. */
 const twinMs = 2000;
 const waitingLoggedMs = 30_000;
 const rowsAtOnce = 500;
 const openedName = 'old-disk';
 
-/** With which batch this node has found its disk, as the others are told. */
+/**
+ * Returns the startup batch number to report to peers. During an unfinished wipe, this is the
+ * number saved before it.
+ */
 export async function openedBatch(store: Store): Promise<number> {
   const kept = await readRow(store, metaKey(openedName), (bytes) => readU48(bytes, 0));
   if (kept === undefined) return store.openedBatch;
   return kept === damaged ? 0 : Math.min(kept, store.openedBatch);
 }
 
-/** Whether an earlier process was to empty this disk, and has not. */
+/** True if a previous process scheduled a wipe of this disk and did not finish it. */
 export async function isOldDisk(store: Store): Promise<boolean> {
   return (await readRow(store, metaKey(openedName), () => true)) !== undefined;
 }
@@ -79,10 +83,7 @@ export class Refill {
     this.#options = options;
   }
 
-  /**
-   * Whether the data of this node is being deleted, or is about to be: it must be neither changed
-   * nor read.
-   */
+  /** True if this node's data is being wiped or is about to be. It must not be read or written. */
   get isEmptying(): boolean {
     return this.#running !== undefined;
   }
@@ -90,7 +91,9 @@ export class Refill {
   begin(): void {
     if (this.#running !== undefined || this.#stopped) return;
     const { store } = this.#parts;
-    store.complain('the disk lacks batches that it had synced: this node fills itself anew');
+    store.complain(
+      'the disk is missing previously synced writes; this node will be rebuilt from its peers',
+    );
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
@@ -115,15 +118,15 @@ export class Refill {
       if (this.#stopped) return;
       await this.#options.emptied();
       await store.write([removeRow(openedName)]);
-      log.notice('gave up all records, and takes them over from the other owners', { records });
+      log.notice('deleted all local records; rebuilding from the other owners', { records });
     } catch (error) {
-      // The members will report the disk again with the next ping.
+      // Peers will report the stale disk again on the next ping, which restarts the wipe.
       if (!(error instanceof StoreError)) throw error;
-      log.warning('the disk could not be emptied', { message: error.message });
+      log.warning('failed to delete the local data for a rebuild', { message: error.message });
     }
   }
 
-  /** Before anything else is written, and before anything is deleted. */
+  /** Persists the startup batch number. Must precede any other write or deletion. */
   async #keepOpened(): Promise<void> {
     const { store, system } = this.#parts;
     const bytes = Buffer.alloc(6);
@@ -138,12 +141,12 @@ export class Refill {
       await pause(system.timers, lookMs);
       if (system.clock.monotonicMs() - loggedAtMs < waitingLoggedMs) continue;
       loggedAtMs = system.clock.monotonicMs();
-      system.log.warning('waits for other owners to fill itself anew');
+      system.log.warning('the rebuild is waiting for enough other owners to become reachable');
     }
     return !this.#stopped;
   }
 
-  /** Deletes all records; returns how many there were. */
+  /** Deletes all hints and records. Returns the number of records deleted. */
   async #empty(): Promise<number> {
     const { store, replica, hints, background } = this.#parts;
     for (const target of await hints.targets()) await hints.removeAll(target);

@@ -1,6 +1,6 @@
 /**
- * Sends one record to all its owners, each of which answers once it is on its disk. Only then may
- * another node delete its copy (rule: synced before deleted).
+ * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
+ * sender delete its copy (rule: synced before deleted).
  */
 import { after, Deferred } from '../../base/later.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -21,12 +21,12 @@ import {
   replicateFlags,
 } from '../coordinator/common/replicate-messages.ts';
 
-/** The time for an answer, because the owners sync their disks first. */
+/** Extra timeout to allow for the owners' fsync. */
 const diskMs = 5000;
 
 /**
- * Settles once all of these members, perhaps this node too, have the record on their disks. Fails
- * with the first PeerError or StoreError. `record` is borrowed for the turn.
+ * Resolves once all `owners`, which may include this node, have the record on disk. Rejects with
+ * the first PeerError or StoreError. `record` is borrowed for the current tick.
  */
 export function pushSynced(
   parts: {
@@ -56,7 +56,8 @@ export function pushSynced(
   return Promise.all(pushes).catch(async (error: unknown) => {
     const areAll = owners.length === allOwnersOf(parts, place.slot).length;
     if (areAll && isCorruptThere(error) && (await areCorrupt(pushes))) {
-      // This copy is all that is left, so it repairs theirs. The next try finds it there.
+      // This is the last intact copy, so overwrite the corrupt ones. The next attempt can then
+      // succeed.
       const last = decodeRecord(decodeReplicate(body).bytes);
       const repair = encodeReplicate(writeHead(parts, place), 0, last);
       await Promise.all(owners.map((owner) => send(owner, repair)));

@@ -1,14 +1,14 @@
 /**
- * The messages that send the records of some slots to a new owner (transfers.ts).
+ * Wire format of a slot range transfer to a new owner (transfers.ts).
  *
  *   transfer  varint version | varint slot from | varint slot to (exclusive)
- *             | varint length | storage key behind which to go on, empty: from the first
- *             | varint n | n times the hash of a slot (8), from the one with that key on; or n = 0
- *   page      varint n | n times flush stamp (7) | varint length | storage key to go on behind,
- *             empty: the end | varint count | count times (varint length | storage key
- *             | varint length | record)
+ *             | varint length | storage key to resume after (empty for the first page)
+ *             | varint n | n slot hashes (8), starting at that key's slot; n may be 0
+ *   page      varint n | n flush timestamps (7)
+ *             | varint length | storage key to resume after (empty on the last page)
+ *             | varint count | count times (varint length | storage key | varint length | record)
  *
- * The flush stamps come before the records that they hide, so that nothing flushed is brought back.
+ * Flush timestamps precede the records, so that flushed data is never resurrected.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -24,12 +24,12 @@ import type { Slots } from '../../storage/replica/record-pages.ts';
 import { addHash, hashBytes, readHash } from '../antientropy/sync-messages.ts';
 
 export interface TransferRequest {
-  /** The version of the layout that is being filled. */
+  /** The version of the layout being bootstrapped. */
   readonly version: number;
   readonly slots: Slots;
   /** The storage key after which to continue. */
   readonly behind: Buffer | undefined;
-  /** The hashes of the slots from that key's on; empty if they are not known. */
+  /** The requester's hashes of the remaining slots. Empty if its Merkle trees are incomplete. */
   readonly hashes: readonly Hash64[];
 }
 
@@ -39,13 +39,13 @@ export interface TransferredRecord {
 }
 
 export interface TransferPage {
-  /** The flush stamps of all databases, as the sender knows them. */
+  /** The sender's flush timestamp for each database. */
   readonly flushStamps: readonly Stamp[];
   readonly next: Buffer | undefined;
   readonly records: readonly TransferredRecord[];
 }
 
-/** The slot of the key after which to continue, or the first of all. */
+/** Returns the slot at which a transfer starts or resumes. */
 export function firstSlot({ from }: Slots, behind: Buffer | undefined): number {
   return behind === undefined ? from : Math.max(from, placeOfStorageKey(behind).slot);
 }
@@ -65,11 +65,12 @@ export function decodeTransfer(body: Buffer): TransferRequest {
   const reader = new ByteReader('a transfer request', body);
   const version = reader.varint();
   const slots = { from: reader.varint(), to: reader.varint() };
-  if (slots.from >= slots.to || slots.to > slotCount) throw reader.error('names no slots');
+  if (slots.from >= slots.to || slots.to > slotCount)
+    throw reader.error('has an invalid slot range');
   const behind = keyOf(own(reader.bytes(reader.varint())));
   const count = reader.varint();
   if (count !== 0 && count !== slots.to - firstSlot(slots, behind)) {
-    throw reader.error('has other hashes than slots');
+    throw reader.error('has a hash count that does not match its slot range');
   }
   reader.need(count * hashBytes);
   const hashes = Array.from({ length: count }, () => readHash(reader));
@@ -95,7 +96,7 @@ export function encodePage({ flushStamps, next, records }: TransferPage): Buffer
 
 /** Values are views of `body`. */
 export function decodePage(body: Buffer): TransferPage {
-  const reader = new ByteReader('a page of a transfer', body);
+  const reader = new ByteReader('a transfer page', body);
   const flushStamps: Stamp[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
   const next = keyOf(reader.bytes(reader.varint()));

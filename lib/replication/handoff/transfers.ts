@@ -1,11 +1,11 @@
 /**
- * Sends the records of some slots from an old owner to a new one, page by page (rule: layout
- * change). An old owner does this only once it writes to the new layout, or a newer one, and all
- * writes that it began before are committed. Each write that was not sent to the new owner is then
- * in the pages of enough old owners.
+ * Serves an old owner's records to a new owner, page by page (rule: layout change). The old owner
+ * responds only after it has started writing to the new layout, or a later one, and has committed
+ * all earlier writes. Every write that was not sent to the new owner directly is then included in
+ * the pages of enough old owners.
  *
- * The request has the hashes of the new owner's slots, as far as it knows them, and equal slots are
- * skipped: a second old owner holds mostly what the first one has sent.
+ * The request carries the new owner's slot hashes, if available, and matching slots are skipped.
+ * This matters because the second source mostly has the same data as the first.
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -41,10 +41,10 @@ interface TransferParts {
 }
 
 export interface TransfersOptions {
-  /** Whether the records may be those of an old disk (refill.ts). */
+  /** True if the records may come from an outdated disk (refill.ts). */
   mayBeOld(): boolean;
   /**
-   * Settles once all writes that began before this node adopted its newest layout are committed.
+   * Resolves once all writes that started before this node adopted its newest layout are committed.
    */
   barrier(): Later<void>;
 }
@@ -52,7 +52,7 @@ export interface TransfersOptions {
 /** A page takes a millisecond or two to read and to merge. */
 const pageLimits = { bytes: 64 * 1024, rows: 128 } as const;
 
-/** The side that is asked. */
+/** Handles `transfer` requests on the source node. */
 export class Transfers {
   readonly #parts: TransferParts;
   readonly #options: TransfersOptions;
@@ -101,7 +101,7 @@ export class Transfers {
     return { records, next: undefined };
   }
 
-  /** The runs of slots that differ, in order. */
+  /** Returns the slot ranges whose hashes differ from the requester's, in order. */
   #differing({ slots, behind, hashes }: TransferRequest): readonly Slots[] {
     const { trees } = this.#parts;
     if (hashes.length === 0 || !trees.complete) return [slots];
@@ -119,23 +119,27 @@ export class Transfers {
   }
 
   /**
-   * Only owners in the oldest active layout can be asked, because they hold everything written
-   * before it.
+   * Throws unless this node can serve the request. Only owners in the oldest active layout can,
+   * because they have the data written before the change.
    */
   #refuse(from: PeerId, { version, slots }: TransferRequest): void {
     const { ring } = this.#parts;
     if (this.#options.mayBeOld()) throw new RedisError(mayBeOldDisk);
     if (ring.version < version) {
-      throw new RedisError(`ERR layout ${version} is not adopted here, ${ring.version} is`);
+      throw new RedisError(
+        `ERR this node has not adopted layout ${version}; its newest layout is ${ring.version}`,
+      );
     }
     if (ring.layouts.at(-1)?.members.includes(from) !== true) {
-      throw new RedisError(`ERR you are no member of layout ${ring.version}`);
+      throw new RedisError(`ERR the requesting node is not a member of layout ${ring.version}`);
     }
     const slotsEach = slotCount / ring.reading.partitions;
     const last = ring.partitionOf(slots.to - 1);
     for (let partition = ring.partitionOf(slots.from); partition <= last; partition += 1) {
       if (!ring.owns(ring.oldest, partition * slotsEach)) {
-        throw new RedisError(`ERR partition ${partition} is not owned here, in ${ring.oldest}`);
+        throw new RedisError(
+          `ERR this node does not own partition ${partition} in layout ${ring.oldest}`,
+        );
       }
     }
   }

@@ -1,6 +1,6 @@
 /**
- * A whole database as a unit of work sees it: what the coordinator outside answers, with what the
- * unit has written itself.
+ * A transaction's view of a whole database, for SCAN, RANDOMKEY and DBSIZE: the underlying
+ * coordinator's results, overlaid with the transaction's own writes.
  */
 import { hashableKey } from '../../base/hashable.ts';
 import { after, type Later } from '../../base/later.ts';
@@ -9,16 +9,16 @@ import type { Draft } from '../../storage/replica/draft.ts';
 import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
 
 export interface DatabaseChanges {
-  /** The keys that the unit has written. */
+  /** The records that the transaction has written. */
   readonly changed: readonly Draft[];
-  /** It has emptied the database before that. */
+  /** True if the transaction flushed the database before those writes. */
   readonly isFlushed: boolean;
   readonly nowMs: number;
 }
 
 interface Written {
   readonly key: Buffer;
-  /** Whether a reader would see it now. */
+  /** True if the key exists after the write. */
   readonly isThere: boolean;
 }
 
@@ -35,7 +35,7 @@ export class DatabaseView {
     this.#changes = changes;
   }
 
-  /** Keys that the unit has written are named on the last page. */
+  /** Keys written by the transaction are returned on the last page. */
   scan(cursor: bigint, count: number): Later<Page> {
     const written = this.#written();
     const page = this.#changes.isFlushed
@@ -59,7 +59,9 @@ export class DatabaseView {
     });
   }
 
-  /** For a unit that has removed what it was given. */
+  /**
+   * Finds any key not in `excluded`. Used when the transaction has deleted the randomly chosen key.
+   */
   async #firstBut(gone: ReadonlyMap<string, unknown>): Promise<Buffer | undefined> {
     let cursor = 0n;
     do {
@@ -88,7 +90,7 @@ export class DatabaseView {
     }));
   }
 
-  /** The keys that the unit has written, by text. */
+  /** Returns the keys written by the transaction, indexed by `hashableKey`. */
   #written(): ReadonlyMap<string, Written> {
     const { changed, nowMs } = this.#changes;
     return new Map(

@@ -1,8 +1,8 @@
 /**
- * What a command may cover when it has removed the last elements that this node knows (rule:
- * collections). A version vector covers all earlier writes of an actor, also those that have not
- * arrived here. This node has all that it has written itself; of the others' elements it may lack
- * any, and the client has not asked to remove those.
+ * Determines what the tombstone may supersede when a command removes the last locally known
+ * elements of a collection (rule: collections). A version vector covers all earlier writes of an
+ * actor, including any that have not arrived here. This node has all its own writes, but it may be
+ * missing elements written by other nodes, which the client did not ask to remove.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import {
@@ -16,24 +16,24 @@ import { fillActor } from '../../storage/records/fills.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 
-/** The owners of keys, as one of them that decides sees them. */
+/** The coordinator's view of the owners of its keys. */
 export interface Owners {
-  /** That of the elements which this node writes. */
+  /** Returns the actor under which this node writes elements. */
   ownActor(): Actor;
-  /** Whether all owners of the key can be reached. */
+  /** True if all owners of the key are reachable. */
   areThere(place: Place): boolean;
-  /** Whether R of them include one of any W. */
+  /** True if read and write quorums overlap (R + W > N). */
   doOverlap(place: Place): boolean;
-  /** Has the key compared with its elements at enough of them, soon (reconciling.ts). */
+  /** Schedules a check of the key's metadata against its elements on a quorum (reconciling.ts). */
   reconcile(place: Place): void;
 }
 
-/** So many are removed one by one without keeping others waiting. */
+/** Up to this many elements can be removed individually without delaying other clients. */
 const fewMax = 1000;
 
 /**
- * Whether the key may cover all that was seen of its elements, in the place of `count` removals.
- * `owners`: undefined if there is no other node.
+ * True if one tombstone covering all seen elements may replace `count` individual removals.
+ * `owners` is undefined on a single node.
  */
 export function mayCoverAll(head: Draft, owners: Owners | undefined, count: number): boolean {
   if (owners === undefined) return true;
@@ -44,8 +44,9 @@ export function mayCoverAll(head: Draft, owners: Owners | undefined, count: numb
 }
 
 /**
- * The key deleted, where each element has been removed by a record of its own. undefined: it has to
- * stay, because crates of other nodes count only while it names them.
+ * Returns a tombstone that covers only this node's elements, for a collection whose elements were
+ * all removed individually. Returns undefined if the key must stay, because other nodes' chunks are
+ * valid only while it references them.
  */
 export function deletedAlone(head: Draft, owners: Owners): Record | undefined {
   const own = owners.ownActor();

@@ -1,4 +1,4 @@
-/** What lies below the view of a unit of work: the data of one node alone, or those of a ring. */
+/** The data source beneath a transaction's view: either a single node or a ring. */
 
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
@@ -14,14 +14,22 @@ export interface Ground {
   readonly locator: Locator;
   readonly limits: UpdateLimits;
   readonly nowMs: number;
-  /** A key as far as this node knows it: for void runs, which only learn what they need. */
+  /**
+   * Returns the locally known state of a key, for speculative runs, which only discover the keys
+   * that they need.
+   */
   guess(place: Place): Draft;
-  /** For a flush of these databases, which counts from the commit on and hides what was `read`. */
+  /**
+   * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
+   * in `read`.
+   */
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
-  /** Called with each step and each change of a unit, because many may take long. */
+  /**
+   * Called for each step and change, so that a long transaction does not make the node appear dead.
+   */
   readonly goesOn?: ((steps?: number) => void) | undefined;
-  /** Left out: there is no other node. */
+  /** Undefined on a single node. */
   readonly owners?: Owners | undefined;
-  /** The context of a client without the actors that the owners of the key have forgotten. */
+  /** Removes from a client's context the actors that the key's owners have trimmed. */
   readonly withoutForgotten?: ((place: Place, seen: VersionVector) => VersionVector) | undefined;
 }

@@ -1,10 +1,9 @@
 /**
- * The elements of one key as a unit of work sees and changes them. They are changed in memory with
- * the decision, so what comes next in the same turn builds on it; and changed back if the unit is
- * not stored.
+ * A transaction's read-write view of one collection. Changes are applied in memory as they execute,
+ * so later commands in the same tick see them, and are undone if the transaction does not commit.
  *
- * Names and values are bytes as text (`mapKey`). The first element makes the key, the last one
- * takes it along, with its expiry.
+ * Names and values are binary strings (`mapKey`). Adding the first element creates the key.
+ * Removing the last one deletes the key and its expiry.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -51,40 +50,39 @@ import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
 import { withoutEmptied } from './reconciling.ts';
 import { besideFills } from './uncrated.ts';
 
-/** Elements of one key that a unit has taken out for its client. */
+/** Elements that a transaction has popped from one key for its client. */
 export interface Taken {
-  /** The place of the key. */
   readonly place: Place;
   readonly kind: ElementKind;
   readonly elements: readonly { readonly name: string; readonly value: string }[];
-  /** That of the key; only the process that has taken them knows it. */
+  /** The key's expiry. Known only to the process that popped the elements. */
   readonly expireAtMs?: number;
 }
 
-/** The unit of work around it (unit-view.ts). */
+/** The operations that the enclosing transaction provides (unit-view.ts). */
 export interface UnitChanges {
   openElement(place: Place): Draft;
-  /** The same, but a run that lacks anything ends here. */
+  /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
   needElement(place: Place): Draft;
   /** Aborts the run, which is repeated with full collections in place of summaries. */
   needFullCollection(head: Place): never;
   change(draft: Draft, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
-  /** undefined: there is no other node. */
+  /** Returns undefined on a single node. */
   ringOwners(): Owners | undefined;
-  /** `remove` does nothing but take these out for the client. */
+  /** Records a pop. `remove` must do nothing except remove these elements. */
   taking(taken: Taken, remove: () => void): void;
 }
 
-/** The key as the unit has opened it. */
+/** A key opened by a transaction, with its staged record. */
 export interface OpenKey {
   readonly db: number;
   readonly key: Buffer;
   readonly draft: Draft;
 }
 
-/** A copy of the elements of a key, and what had been seen of them when it was begun. */
+/** A copy of a collection's elements, and their version vector when copying started. */
 export interface KeyCopy {
   readonly seen: VersionVector;
   readonly elements: ElementsCopy;
@@ -98,12 +96,15 @@ export class KeyElements {
   readonly #head: Draft;
   readonly kind: ElementKind;
   readonly #changes: UnitChanges;
-  /** undefined: they are not in memory, so each is read and written by itself (look-up.ts). */
+  /**
+   * Undefined if the collection is not in memory. Elements are then read and written individually
+   * (look-up.ts).
+   */
   readonly #known: Collection | undefined;
   #isNew = false;
   #isTold = false;
 
-  /** Throws if the key holds something else. */
+  /** Throws WRONGTYPE if the key holds another type. */
   constructor(key: OpenKey, kind: ElementKind, changes: UnitChanges) {
     const head = key.draft;
     this.#key = key;
@@ -115,30 +116,30 @@ export class KeyElements {
     this.#known = head.collectionAtHand;
   }
 
-  /** Wall clock, when the key expires; 0: never. */
+  /** The key's expiry as a wall-clock time, or 0 if it has none. */
   get expireAtMs(): number {
     return this.#head.shown?.expireAtMs ?? 0;
   }
 
-  /** The key was made by the first element that was set here. */
+  /** True if the key was created by adding an element through this object. */
   get isNew(): boolean {
     return this.#isNew;
   }
 
-  /** Whether the unit has begun this life of the key, by any of its commands. */
+  /** True if any command of this transaction created the current generation of the key. */
   get isRenewed(): boolean {
     const { isChanged, shown, stored, nowMs } = this.#head;
     return isChanged && shown?.order !== visible(stored.record, nowMs)?.order;
   }
 
-  /** Whether the key was made here, and this has not been asked before. */
+  /** Returns `isNew` on the first call, and false afterwards. */
   takeNews(): boolean {
     const isNews = this.#isNew && !this.#isTold;
     this.#isTold = true;
     return isNews;
   }
 
-  /** All writes to the elements that the unit has seen: another one, once any of them changes. */
+  /** The version vector of all element writes seen so far. It changes whenever an element does. */
   get seen(): VersionVector {
     return this.#collection().seen;
   }
@@ -147,7 +148,7 @@ export class KeyElements {
     return this.#summary()?.size ?? this.#elements()?.size ?? 0;
   }
 
-  /** Whether there are any. */
+  /** True if the collection has at least one element. */
   get isThere(): boolean {
     return this.#known === undefined ? this.#isShown() : this.size > 0;
   }
@@ -175,12 +176,15 @@ export class KeyElements {
       if (name === names.first && names.firstValue !== undefined) return names.firstValue;
     }
     const { fills, cleared } = this.#collection();
-    // An element in a crate has no row of its own.
+    // An element stored in a chunk has no row of its own.
     if (fills.length > 0) this.#changes.needFullCollection(this.#head.place);
     return valueUnder(cleared, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
-  /** Fields and scores mean something without the other elements. */
+  /**
+   * Looks up a single row. Only hash fields and sorted set scores are meaningful without the other
+   * elements.
+   */
   #guess(name: string): string | undefined {
     return this.kind === 'hash' || this.kind === 'sortedSet' ? this.#read(name) : undefined;
   }
@@ -190,23 +194,23 @@ export class KeyElements {
     return valueUnder(this.#head.vv, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
-  /** The values that several nodes have set beside each other, the one that `get` shows first. */
+  /** Returns the concurrent values of an element, starting with the value that `get` returns. */
   siblings(name: string): readonly string[] {
     const shown = this.get(name);
     if (shown === undefined) return [];
     const { record } = this.#changes.openElement(this.#placeOf(name));
     const own = valuesUnder(this.#head.vv, record);
-    // Else it is that of a crate.
+    // If the visible value is not in the element's own record, it comes from a chunk.
     return own[0] === shown ? own : [shown, ...own];
   }
 
-  /** Returns the value before; undefined: the element is new. */
+  /** Returns the previous value, or undefined if the element is new. */
   set(name: string, value: string): string | undefined {
     return this.#known === undefined ? this.#write(name, value) : this.#put(name, value, false);
   }
 
   #write(name: string, value: string): string | undefined {
-    assert(this.#isShown(), 'elements are written by name only into a key that lives');
+    assert(this.#isShown(), 'an element can only be written by name if its key is live');
     const draft = this.#changes.openElement(this.#placeOf(name));
     const before = valueUnder(this.#head.vv, draft.record);
     const sibling = plainSibling(draft.issue(draft.vv), brieflyFrom(value));
@@ -214,7 +218,7 @@ export class KeyElements {
     return before;
   }
 
-  /** As `set`, for a name that was made up just now: nothing has to be looked up for it. */
+  /** Like `set`, for a newly generated name, which needs no lookup. */
   add(name: string, value: string): void {
     this.#put(name, value, true);
   }
@@ -249,7 +253,7 @@ export class KeyElements {
     return before;
   }
 
-  /** Returns the value that the element had; undefined: there was none. */
+  /** Returns the removed value, or undefined if the element did not exist. */
   delete(name: string): string | undefined {
     const elements = this.#elements();
     if (elements?.has(name) !== true) return undefined;
@@ -280,7 +284,7 @@ export class KeyElements {
     else this.#changes.change(this.#head, record);
   }
 
-  /** A name for crates that this node writes for the key. */
+  /** Returns a new dot to identify a snapshot whose chunks this node will write. */
   newFill(): Dot {
     const place = placeOfCrate(this.#head.place, noFill, 0);
     const { actor, stamp } = this.#changes.openElement(place).issue(nothingSeen);
@@ -288,8 +292,8 @@ export class KeyElements {
   }
 
   /**
-   * Takes over elements whose crates are stored, in the place of none. False: the key was written
-   * over since, and they do not count any more.
+   * Installs a snapshot, whose chunks are already stored, in an empty collection. Returns false if
+   * the key has since been overwritten or flushed, which invalidates the chunks.
    */
   fill(fill: Dot, elements: Elements): boolean {
     const collection = this.#full();
@@ -300,28 +304,34 @@ export class KeyElements {
     return true;
   }
 
-  /** A node that is alone soon forgets a dead key, and with it that the key covered them. */
+  /**
+   * Checks that the chunks still exist. A single node purges tombstones quickly, so the key may no
+   * longer show that they were superseded.
+   */
   #hasCratesOf(fill: Dot): boolean {
     const first = placeOfStorageKey(crateKey(this.#head.place.storageKey, fill, 0));
     return this.#changes.needElement(first).record.siblings.length > 0;
   }
 
-  /** Where many elements may be put together, for `fill`. */
+  /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
   newDestination(): Destination {
     const kind = elementKinds[this.kind];
     const into = new Elements(this.#head.place.hash32);
     return { into, crates: new CrateWriter(kind), order: orders.get(kind) };
   }
 
-  /** A copy for another key, to be made in short steps. */
+  /** Starts an incremental copy of the elements for `target`. */
   copyFor(target: KeyElements): KeyCopy {
     const source = this.#full().of(elementKinds[this.kind]);
     return { seen: this.seen, elements: new ElementsCopy(source, target.newDestination()) };
   }
 
-  /** Takes over a copy of these elements, as they are by now. False: it is of no use any more. */
+  /**
+   * Installs a copy of `source` and replays the changes made since copying started. Returns false
+   * if the copy is no longer usable.
+   */
   takeCopy({ seen, elements }: KeyCopy, fill: Dot, source: KeyElements): boolean {
-    // They may have been read anew, where memory is scarce, without a change.
+    // The source may have been evicted and reloaded without changing.
     const isSame = compareVersions(seen, source.seen) === 'equal';
     const changed =
       elements.changedIn(source.#full().of(elementKinds[source.kind])) ??
@@ -335,13 +345,16 @@ export class KeyElements {
     return true;
   }
 
-  /** `remove` takes these out, and the client is going to have them. */
+  /** Records that `elements` are being popped for the client. `remove` performs the removal. */
   take(elements: readonly Element[], remove: () => void): void {
     const { kind, expireAtMs } = this;
     this.#changes.taking({ place: this.#head.place, kind, elements, expireAtMs }, remove);
   }
 
-  /** Lets each owner drop the rows of elements that went long ago. */
+  /**
+   * Advances the key's version vector to the watermark, so that owners can drop the rows of removed
+   * elements.
+   */
   #coverGone({ actor, gone }: Watermark): void {
     const { vv, siblings } = this.#head.record;
     const covering = join(vv, [{ actor, stamp: gone }]);
@@ -349,8 +362,8 @@ export class KeyElements {
   }
 
   /**
-   * The record of an element that has been changed in memory; `undo` changes it back there. `over`:
-   * the dot of a write over one that was there.
+   * Stages the record of an element that was changed in memory; `undo` reverts that change.
+   * `overwriteDot` is the write's dot if it replaced or removed an existing element.
    */
   #change(draft: Draft, record: Record, over: Dot | undefined, undo: () => void): void {
     const collection = this.#collection();
@@ -372,15 +385,15 @@ export class KeyElements {
     });
   }
 
-  /** Deletes the key, and so all of them with one write. */
+  /** Deletes the key, and with it all elements, in a single write. */
   #clear(): void {
     this.#changes.endKey(this.#key.db, this.#key.key);
   }
 
   /**
-   * Deletes these, which are there. Where `spare` more go than stay, those that stay are written
-   * anew and all others go with one write. Not in a split: what the other side has removed of them
-   * would be back.
+   * Deletes elements that are known to exist. If they outnumber the survivors by more than `spare`,
+   * clears the key with one write and rewrites the survivors. This is avoided during a network
+   * partition, where it would resurrect elements that the other side removed.
    */
   deleteAll(removed: readonly Pick<Element, 'name'>[], spare: number): void {
     const { length } = removed;
@@ -394,7 +407,7 @@ export class KeyElements {
     else this.#keepOthers(removed);
   }
 
-  /** The key keeps its expiry. */
+  /** Recreates the collection without the `removed` elements, preserving its expiry. */
   #keepOthers(removed: readonly Pick<Element, 'name'>[]): void {
     const gone = new Set<string>();
     for (const { name } of removed) {
@@ -410,7 +423,7 @@ export class KeyElements {
     this.#isNew = isNew;
   }
 
-  /** The elements in an order, with ranks; valid until the next change. */
+  /** Returns the elements sorted by `order`, with rank access. Valid until the next change. */
   ranked(order: Order): Ranked {
     const elements = this.#elements() ?? noElements;
     if (!elements.isRanked(order)) for (const _ of elements.rank(order)) this.#changes.goesOn();
@@ -430,18 +443,18 @@ export class KeyElements {
     return rank ?? this.ranked('name').rankOf({ name, value: '', hash: 0 });
   }
 
-  /** `count` different elements, or all, each as likely as any other. */
+  /** Returns up to `count` distinct elements, chosen uniformly at random. */
   sample(count: number, random: Random): readonly Element[] {
     return this.#elements()?.sample(count, (limit) => random.below(limit)) ?? [];
   }
 
-  /** In the order in which they came, as far as that is known. */
+  /** Iterates in insertion order, where that is known. */
   [Symbol.iterator](): IterableIterator<Element> {
     const elements = this.#elements() ?? noElements;
     return elements.size < longMin ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
-  /** As `Ranked.range`, for a loop that may be long. */
+  /** Like `Ranked.range`, but sends heartbeats during a long iteration. */
   range(order: Order, from: number, to: number, reverse = false): IterableIterator<Element> {
     const elements = this.ranked(order).range(from, to, reverse);
     return to - from < longMin ? elements : this.#paced(elements);
@@ -454,12 +467,12 @@ export class KeyElements {
     }
   }
 
-  /** See `Elements`. */
+  /** Returns one page of a cursor scan; see `Elements`. */
   page(from: number, count: number): ReturnType<Elements['page']> {
     return (this.#elements() ?? noElements).page(from, count);
   }
 
-  /** Makes the key anew if it was deleted beside elements that the delete had not seen. */
+  /** Recreates a deleted key if it has elements that were added concurrently with the delete. */
   revive(): void {
     if (this.size > 0 && !this.#isShown()) this.#begin();
   }
@@ -482,15 +495,16 @@ export class KeyElements {
     return summary.kind === elementKinds[this.kind] && this.#isShown() ? summary : undefined;
   }
 
-  /** undefined: the time of the key is over, and theirs with it. */
+  /** Returns undefined if the key, and therefore its elements, has expired. */
   #elements(): Elements | undefined {
     return this.#isOver() ? undefined : this.#full().of(elementKinds[this.kind]);
   }
 
   /**
-   * Whether the key is shown, and all its elements are gone: two sides have removed them, or the
-   * clocks were set back after it had expired. What comes now has no part in its expiry. Crates
-   * may be on their way still, and a new life would end them.
+   * True if the key is live but has no elements. This happens if two sides of a network partition
+   * removed them all between them, or if the clocks were set back after it expired. New elements
+   * must not inherit its expiry. Keys with snapshots are excluded: their chunks may still be in
+   * flight, and a new generation would discard them.
    */
   #isHollow(): boolean {
     const known = this.#known;
@@ -505,7 +519,9 @@ export class KeyElements {
     return placeOfElement(this.#head.place, this.kind, name, isNew);
   }
 
-  /** A new life of the key. What is left of one whose time was over does not come back with it. */
+  /**
+   * Starts a new generation of the key, superseding any elements left from an expired generation.
+   */
   #begin(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
     const { vv: known, elements } = this.#head;

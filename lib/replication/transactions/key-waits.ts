@@ -1,7 +1,7 @@
 /**
- * The clients of this node that wait for keys (BLPOP, XREAD BLOCK, ...). Each joins the waiting
- * room at the first owner of its keys, and joins again wherever that has become another node,
- * or may have forgotten it.
+ * Tracks this node's blocked clients (BLPOP, XREAD BLOCK, ...). Each client registers with the
+ * coordinator of each of its keys. It registers again when the coordinator changes or may have lost
+ * the registration.
  */
 import { nothing } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
@@ -14,33 +14,40 @@ import { unitKinds } from './peer-kinds.ts';
 import { encodeJoin, encodeLeave } from './wait-messages.ts';
 import type { WaitingRoom } from './waiting-room.ts';
 
-/** How soon a new first owner hears of the clients that wait. */
+/** Interval between checks for a change of coordinator. */
 const lookMs = 200;
-/** How often they join again, in case an owner has forgotten them. */
+/** Interval at which registrations are renewed, in case a coordinator has lost them. */
 const renewMs = 10_000;
-/** Less often where they wait for so many keys that each would have less time than this. */
+/** With many keys, the renewal interval grows so that each key gets at least this much time. */
 const renewMsPerKey = 5;
-/** Clients that have come together renew one after another: in a look their share, and so many. */
+/**
+ * Renewals are spread over the interval. Each check handles its proportional share plus this many.
+ */
 const spareRenewals = 20;
-/** The rest after a try that has failed. */
+/** Delay before retrying a failed attempt. */
 const againMs = 200;
-/** No member has this number. */
 const noOwner = -1;
 
 export interface Wait {
-  /** It has tried again and found nothing: it waits on, in its old place. */
+  /** Continues waiting, at the same queue position, after an attempt that found nothing. */
   goOn(wasCalled: boolean): void;
-  /** It was called, and its try has failed: others are called until it goes on. */
+  /**
+   * Leaves the queues after a failed attempt, so that other clients are woken until `resume` is
+   * called.
+   */
   standAside(): void;
-  /** Its try has failed: `again` runs when it is time for the next one. */
+  /** Schedules `again` to run when a failed attempt may be retried. */
   retry(again: () => void): Timer;
-  /** `taken`: the key of which it has taken the element that it was called for. */
+  /**
+   * Stops waiting. `poppedKey` is the key from which the client popped the element that it was
+   * woken for.
+   */
   end(taken?: Buffer): void;
 }
 
 /**
- * It is worth trying again; that may come to nothing. `at`: the place among its keys of the one
- * that has an element for this client.
+ * Wakes a client to retry its command. The wakeup may be spurious. `at` is the index of the key
+ * that has an element for it.
  */
 type Called = (at?: number) => void;
 
@@ -48,21 +55,21 @@ interface Joined {
   readonly place: Place;
   readonly key: Buffer;
   owner: number;
-  /** The message may not have arrived. */
+  /** True if the registration message may have been lost. */
   isUnsure: boolean;
 }
 
 interface Waiter {
   readonly number: number;
   readonly keys: readonly Joined[];
-  /** See `Ticket`. */
+  /** Identifies the wait queue within each key; see `Ticket`. */
   readonly line: string | undefined;
   readonly sinceMs: number;
   joinedAtMs: number;
   isAside: boolean;
-  /** It is to join again for all its keys. */
+  /** True if the registrations for all keys are due for renewal. */
   isOld: boolean;
-  /** Set while its next try after a failure is due. */
+  /** Set while a retry after a failure is due. */
   again: (() => void) | undefined;
   readonly called: Called;
 }
@@ -93,8 +100,8 @@ export class KeyWaits {
   }
 
   /**
-   * Try once more after this returns: an element may have come before the client was known to wait.
-   * `line`: see `Ticket`.
+   * Registers a blocked client. The caller must try its command once more afterwards, because an
+   * element may have arrived before the registration. For `queue`, see `Ticket`.
    */
   begin(db: number, keys: readonly Buffer[], line: string | undefined, called: Called): Wait {
     const { locator, system } = this.#parts;
@@ -129,7 +136,7 @@ export class KeyWaits {
     };
   }
 
-  /** The first owner of a key calls a client of this node. */
+  /** Handles a wakeup that a key's coordinator sent for a local client. */
   call(number: number, from: string, place: Place): void {
     const waiter = this.#waiters.get(number);
     if (waiter !== undefined) callFor(waiter, place);
@@ -141,7 +148,7 @@ export class KeyWaits {
     const { isAside } = waiter;
     waiter.isAside = false;
     if (wasCalled || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
-    // An element may have come between its try and its return.
+    // An element may have arrived while the client was out of the queues.
     if (isAside) waiter.called();
   }
 
@@ -198,7 +205,7 @@ export class KeyWaits {
     else this.#tell(ring.idOf(owner), unitKinds.leave, encodeLeave(number, place, hasTaken));
   }
 
-  /** Clients that the first owners of their keys may not know are to join there. */
+  /** Schedules re-registration for clients that their coordinators may not know about. */
   #look(): void {
     const nowMs = this.#parts.system.clock.monotonicMs();
     const periodMs = Math.max(renewMs, this.#keysCount * renewMsPerKey);
@@ -211,7 +218,10 @@ export class KeyWaits {
     }
   }
 
-  /** It is the turn of a client that was due. False: it has no need of it any more. */
+  /**
+   * Runs a waiter's scheduled re-registration or retry. Returns false if neither is needed any
+   * more.
+   */
   #try(waiter: Waiter): boolean {
     const { again } = waiter;
     const keys = waiter.isAside ? [] : this.#toJoin(waiter, this.#parts.system.clock.monotonicMs());
@@ -228,8 +238,8 @@ export class KeyWaits {
   }
 
   /**
-   * An owner that has restarted has an empty room, and one that has taken this node for down has
-   * sent its clients away.
+   * True if the coordinator may have lost the registration. It loses all registrations when it
+   * restarts, and drops this node's when it marks this node down.
    */
   #mayBeUnknown(
     { place, owner, isUnsure }: Joined,
@@ -248,7 +258,7 @@ export class KeyWaits {
     return ownerRoutes(this.#parts, place)[0] ?? ring.self;
   }
 
-  /** What does not arrive is made up for by `#look`. */
+  /** Sends a best-effort message. The periodic `#tick` recovers from lost messages. */
   #tell(peer: string, kind: number, body: Buffer, onLost: () => void = nothing): void {
     const { transport, settings } = this.#parts;
     transport.call(peer, kind, body, settings().timeoutMs).listen(nothing, onLost);

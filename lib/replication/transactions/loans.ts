@@ -1,12 +1,13 @@
 /**
- * Keys that a unit of work has for itself. All writes of a key run at its first owner, so that node
- * lends the key: until it is given back, they wait there. Plain reads do not.
+ * Leases give a transaction exclusive write access to its keys. All writes to a key run on its
+ * coordinator, so that node grants the lease and queues other writes until it is released. Plain
+ * reads are not blocked.
  *
- * A unit takes all its keys anew whenever it turns out to need another one, from the first owners
- * in the order of their ids, and there in the order of the slots. So two units never wait for
- * each other. A loan ends by itself, for its borrower before its lender: a borrower that has died
- * or was paused holds up no other unit, and decides nothing. One that is still at work renews it:
- * thousands of keys take their time to be read, and thousands of commands to be run.
+ * To prevent deadlock, leases are acquired in order of coordinator id, and then in slot order. A
+ * transaction that discovers another key reacquires all of them. A lease expires for its holder
+ * before it expires for its grantor, so a dead or paused holder neither blocks other transactions
+ * nor commits. An active holder renews its lease, since reading thousands of keys or running
+ * thousands of commands takes time.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, nothing } from '../../base/later.ts';
@@ -24,39 +25,45 @@ import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { unitKinds } from './peer-kinds.ts';
 import { decodeWaited, encodeLend, encodeLoan } from './unit-messages.ts';
 
-/** The longest time for which a borrower may use keys without renewing their loan. */
+/** Maximum time for which a holder may use a lease without renewing it. */
 const useMaxMs = 500;
 
 interface TimeLimit {
   settings(): Pick<OperationSettings, 'timeoutMs'>;
 }
 
-/** Short enough that a unit behind a borrower that has died still gets its turn. */
+/**
+ * The lease duration for the holder. Short enough that a transaction queued behind a dead holder
+ * does not time out.
+ */
 function useMs({ settings }: TimeLimit): number {
   return Math.min(useMaxMs, settings().timeoutMs / 4);
 }
 
-/** When the lender takes its keys back. */
+/** The time after which the grantor reclaims a lease. */
 function lentMs(parts: TimeLimit): number {
   return 2 * useMs(parts);
 }
 
-/** How often a loan is renewed while it would last. */
+/** Number of renewals per lease duration. */
 const renewals = 4;
 
-/** The wait before a return that did not arrive is sent again. */
+/** Delay before a failed release message is resent. */
 const returnAgainMs = 20;
 
 export interface LoanPorts {
-  /** All writes pass them. */
+  /** Locks on leased slots. All writes wait on them. */
   readonly lent: Gates;
-  /** Held by transactions that run command by command, as long as some members know no units. */
+  /**
+   * Locks held by transactions that run command by command, while some members lack atomic
+   * transactions.
+   */
   readonly apart: Gates;
-  /** Settles once the writes of these keys that are under way here have decided. */
+  /** Resolves once the local writes now pending on these keys have executed. */
   settled(places: readonly Place[]): Later<void>;
 }
 
-/** Holds the slots of these keys at this node; the answer lets go of them. */
+/** Locks the keys' slots on this node and returns a function that unlocks them. */
 async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly Place[]) {
   const isHeld = new Deferred<void>();
   const isOver = new Deferred<void>();
@@ -73,20 +80,23 @@ async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly Pl
   return (): void => isOver.settle();
 }
 
-/** The keys of one run of a unit. */
+/** The lease on all keys of one transaction attempt. */
 export interface Loan {
-  /** Names it to the lenders; 0: all keys were this node's own. */
+  /** Identifies the lease to its grantors. 0 if this node coordinates all the keys. */
   readonly id: number;
-  /** Whether the borrower may still decide. */
+  /** True if the lease has not expired, so the holder may still execute. */
   isInForce(): boolean;
-  /** Settles once the lenders have answered. It also happens by itself. */
+  /**
+   * Renews the lease now and resolves once the grantors have responded. Leases are also renewed
+   * periodically.
+   */
   renew(): Later<unknown>;
-  /** The member that has lent a key, and has decided all its writes so far. */
+  /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
   lenderOf(place: Place): number | undefined;
   giveBack(): void;
 }
 
-/** Keys of the borrower itself, which it may use for any time. */
+/** A lease on keys that this node coordinates itself. It never expires. */
 class OwnLoan implements Loan {
   readonly id = 0;
   readonly #self: number;
@@ -132,7 +142,10 @@ export class Borrower {
     return (only && this.#takeOwn(only, places)) ?? this.#takeInOrder(places);
   }
 
-  /** The usual unit has one key, which this node decides and is free; undefined: not this one. */
+  /**
+   * Fast path for a single unlocked key that this node coordinates. Returns undefined if it does
+   * not apply.
+   */
   #takeOwn({ slot }: Place, places: readonly Place[]): Later<Loan> | undefined {
     const { ring, succession } = this.#parts;
     const { lent, apart, settled } = this.#ports;
@@ -161,14 +174,14 @@ export class Borrower {
     const giveBack = (): void => {
       for (const end of ends.splice(0)) end();
     };
-    /** When the borrower must have decided, by the monotonic clock, for each lender. */
+    /** The expiry of each grantor's lease, on the monotonic clock. */
     const endsAtMs = new Map<number, number>();
     try {
       for (const owner of this.#inOrder([...byOwner.keys()])) {
         const wanted = byOwner.get(owner) ?? [];
         if (owner === ring.self) {
           if (succession.isLending) ends.push(await holdHere(this.#ports, wanted));
-          // It may have handed over while it waited for them.
+          // This node may have stepped down while it waited for the locks.
           if (!succession.isLending) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
@@ -200,13 +213,13 @@ export class Borrower {
     return { id, isInForce, renew, giveBack, lenderOf: ({ id: key }) => lenders.get(key) };
   }
 
-  /** The same at every node, which numbers the members in a way of its own. */
+  /** Sorts by node id, because member numbers differ from node to node. */
   #inOrder(owners: readonly number[]): readonly number[] {
     const { ring } = this.#parts;
     return [...owners].sort((a, b) => (ring.idOf(a) < ring.idOf(b) ? -1 : 1));
   }
 
-  /** Until when the keys are lent at least. */
+  /** Requests a lease from `owner` and returns a lower bound on its expiry time. */
   async #borrow(owner: number, id: number, places: readonly Place[]): Promise<number> {
     const { ring, transport, settings, system } = this.#parts;
     const askedAtMs = system.clock.monotonicMs();
@@ -218,14 +231,14 @@ export class Borrower {
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(
-        `CLUSTERDOWN ${ring.nameOf(owner)} does not lend its keys: ${error.message}`,
+        `CLUSTERDOWN failed to acquire a key lease from ${ring.nameOf(owner)}: ${error.message}`,
       );
     }
   }
 
   /**
-   * A lender that has taken its keys back refuses, and the loan ends when it would have. An answer
-   * that comes later than a renewed loan would end is not waited for.
+   * A grantor that has reclaimed its keys rejects the renewal, and the lease keeps its old expiry.
+   * The request times out when the renewed lease would have expired.
    */
   #renew(id: number, endsAtMs: Map<number, number>): Later<unknown> {
     const { ring, transport, system } = this.#parts;
@@ -239,7 +252,9 @@ export class Borrower {
     return Promise.all(answers);
   }
 
-  /** Repeats it until the lender has heard it, or has taken the keys back by itself. */
+  /**
+   * Sends the release, retrying until it is acknowledged or the grantor has reclaimed the lease.
+   */
   #returnTo(owner: number, id: number, sinceMs = this.#parts.system.clock.monotonicMs()): void {
     const { ring, transport, settings, system } = this.#parts;
     const again = (): void => {
@@ -259,18 +274,18 @@ interface LenderParts extends TimeLimit {
 
 interface Lent {
   readonly isBack: Deferred<void>;
-  /** Takes the keys back; there is none before the borrower has them. */
+  /** Reclaims the lease when it expires. Undefined until the lease is granted. */
   timer: Timer | undefined;
-  /** By then the borrower decides no more, unless it has renewed the loan. */
+  /** The time after which the holder can no longer execute, unless it renews the lease. */
   useEndsAtMs: number;
 }
 
-/** What this node has lent. */
+/** Grants and tracks leases on the keys that this node coordinates. */
 export class Lender {
   readonly #parts: LenderParts;
   readonly #ports: LoanPorts;
   readonly #lent = new Map<string, Lent>();
-  /** Commits that came with a loan and are not in force here yet. */
+  /** Commits made under a lease that have not been applied locally yet. */
   readonly #commits = new Map<string, PromiseLike<unknown>>();
 
   constructor(parts: LenderParts, ports: LoanPorts) {
@@ -278,7 +293,7 @@ export class Lender {
     this.#ports = ports;
   }
 
-  /** Settles with the milliseconds that the keys had to be waited for. */
+  /** Grants a lease and resolves with the time spent waiting for the keys, in milliseconds. */
   async lend(to: PeerId, loan: number, places: readonly Place[]): Promise<number> {
     const { settings, system, underWay } = this.#parts;
     const { clock } = system;
@@ -298,7 +313,7 @@ export class Lender {
     };
     isBack.listen(end, end);
     const waitedMs = clock.monotonicMs() - askedAtMs;
-    // By now the borrower has given up.
+    // The requester has already timed out.
     if (waitedMs > settings().timeoutMs) isBack.settle();
     return waitedMs;
   }
@@ -313,16 +328,16 @@ export class Lender {
     lent.timer = this.#parts.system.timers.after(ms, () => lent.isBack.settle());
   }
 
-  /** The borrower has not decided yet. */
+  /** Extends a lease. Throws if it has already ended. */
   renew(from: PeerId, loan: number): void {
     const lent = this.#lent.get(`${from}:${loan}`);
-    if (lent === undefined) throw new RedisError('CLUSTERDOWN the keys are lent no more');
+    if (lent === undefined) throw new RedisError('CLUSTERDOWN the key lease has expired');
     this.#keepLent(lent);
   }
 
   /**
-   * The keys lent to a member that is gone are free as soon as it cannot decide on them: it may be
-   * cut off from this node alone.
+   * Reclaims the leases of a member that is down as soon as it can no longer use them. They cannot
+   * be reclaimed sooner, because the member may be partitioned from this node only.
    */
   peerDown(member: PeerId): void {
     const nowMs = this.#parts.system.clock.monotonicMs();
@@ -333,7 +348,7 @@ export class Lender {
     }
   }
 
-  /** What the unit has written is in force here before others have the keys. */
+  /** Ends a lease, but only after the commits made under it have been applied locally. */
   takeBack(from: PeerId, loan: number): void {
     const name = `${from}:${loan}`;
     const end = (): void => this.#lent.get(name)?.isBack.settle();
@@ -342,10 +357,12 @@ export class Lender {
     else commit.then(end, end);
   }
 
-  /** `decided`: settles once the records of the unit are in force. */
+  /**
+   * Registers a commit made under a lease. `applied` resolves once its records are applied locally.
+   */
   commits(from: PeerId, loan: number, decided: PromiseLike<unknown>): void {
     const name = `${from}:${loan}`;
-    // Several units may have shared the loan.
+    // Several transactions may share one lease.
     const before = this.#commits.get(name);
     const all = before === undefined ? decided : Promise.allSettled([before, decided]);
     this.#commits.set(name, all);

@@ -1,4 +1,6 @@
-/** Units of work in a ring with one member: every key is here, and its replica every quorum. */
+/**
+ * Transactions on a single-node ring, where all keys are local and the local replica is the quorum.
+ */
 import { RedisError } from '../../base/errors.ts';
 import { type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
@@ -22,9 +24,9 @@ export interface LocalUnitsOptions {
   readonly outside: Coordinator;
   readonly gates: Gates;
   readonly limits: () => UpdateLimits;
-  /** Whether the ring still has this one member. */
+  /** True while this node is the only member of the ring. */
   readonly isAlone: () => boolean;
-  /** Whether no other node holds anything. */
+  /** True if no other node holds any data. */
   readonly isSole: () => boolean;
   readonly parcels: Pick<Parcels, 'local' | 'pack'>;
 }
@@ -55,7 +57,7 @@ export class LocalUnits implements Units {
   }
 }
 
-/** The data of one node as one unit sees them. */
+/** The local replica as the backend of one transaction. */
 class LocalGround implements UnitGround {
   nowMs: number;
   usesSummaries = true;
@@ -80,7 +82,7 @@ class LocalGround implements UnitGround {
     this.locator = options.locator;
   }
 
-  /** undefined: some slots are held for longer than a turn. */
+  /** Undefined while any slot is locked. */
   get openNow(): OpenDraft | undefined {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
@@ -103,7 +105,7 @@ class LocalGround implements UnitGround {
     return this.#options.replica.issuers.clock.tick(this.nowMs);
   }
 
-  /** Waits for those that hold slots for longer than a turn. */
+  /** Loads the records, first waiting for any locks on their slots. */
   together<A>(places: readonly Place[], turn: (open: OpenDraft) => A): Later<A> {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
@@ -127,11 +129,15 @@ class LocalGround implements UnitGround {
   commit({ changed, drafts, flushes, taken }: Outcome): Later<void> {
     const { replica } = this.#options;
     if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
-    if (!this.#options.isAlone()) throw new RedisError('CLUSTERDOWN the ring has just grown');
+    if (!this.#options.isAlone())
+      throw new RedisError(
+        'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
+      );
     replica.drafts.requireSpaceFor(changed);
     if (flushes.size === 0) {
       const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
-      // One that is refused at once throws, so that the unit leaves nothing in memory.
+      // A commit that is rejected immediately must throw, so that the in-memory changes are rolled
+      // back.
       const stored = unwrapped(replica.drafts.commit(changed, this.#options.isSole));
       if (parcel !== undefined) this.#recipient?.expects(parcel);
       return stored;
@@ -146,7 +152,10 @@ class LocalGround implements UnitGround {
     return Promise.all(stored).then(nothing);
   }
 
-  /** The last other member may still have clients for a while after it has left. */
+  /**
+   * The client may be remote, because the last other member can keep its clients for a while after
+   * leaving.
+   */
   #parcelOf(taken: readonly Taken[]): Parcel | undefined {
     const { parcels } = this.#options;
     return this.#recipient?.isElsewhere === true ? parcels.pack(taken).sent : parcels.local(taken);

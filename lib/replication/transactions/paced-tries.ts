@@ -1,7 +1,7 @@
 /**
- * Tries of waiting clients that no element has called for: after a failure, or because their keys
- * have another owner. Thousands are due in one moment. All at once would make nodes late, which
- * counts as a failure and makes them due again. So a few are under way at a time, in their order.
+ * Paces the retries of blocked clients after a failure or a change of coordinator. Thousands may
+ * become due at once. Running them together would slow nodes down enough to cause more failures and
+ * more retries, so only a few run at a time, in FIFO order.
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 
@@ -10,20 +10,23 @@ export interface Trier {
 }
 
 const stepMs = 20;
-/** No further try begins while those under way have so many keys. */
+/** No further retry starts while the retries in flight cover this many keys. */
 export const keysUnderWayMax = 32;
-/** A try that takes longer waits for an owner that is away, and holds up no other. */
+/**
+ * A retry that takes longer is presumably waiting for a failed owner, and stops counting toward the
+ * limit.
+ */
 const overdueMs = 200;
 
 export class PacedTries<T extends Trier> {
   readonly #system: Pick<System, 'clock' | 'timers'>;
   readonly #begin: (trier: T) => boolean;
   readonly #due = new Set<T>();
-  /** Since when, by the monotonic clock. */
+  /** The start time of each retry in flight, on the monotonic clock. */
   readonly #underWay = new Map<T, number>();
   #timer: Timer | undefined;
 
-  /** `begin` answers false if no try is needed any more. */
+  /** `begin` starts a retry, or returns false if it is no longer needed. */
   constructor(system: Pick<System, 'clock' | 'timers'>, begin: (trier: T) => boolean) {
     this.#system = system;
     this.#begin = begin;
@@ -33,13 +36,13 @@ export class PacedTries<T extends Trier> {
     return this.#due.has(trier);
   }
 
-  /** One that is due keeps its place. */
+  /** Queues a retry. A client that is already queued keeps its position. */
   add(trier: T): void {
     this.#due.add(trier);
     this.#stepSoon();
   }
 
-  /** A try of this client has ended. */
+  /** Marks the client's retry as finished. */
   tried(trier: T): void {
     this.#underWay.delete(trier);
   }

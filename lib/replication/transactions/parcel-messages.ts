@@ -1,14 +1,14 @@
 /**
- * What nodes tell each other of parcels (parcels.ts).
+ * Wire format of the messages about unacknowledged pops (parcels.ts).
  *
- *   label          number u48 | storage key of a key that it was taken from
- *   delivered      number u48, for each
- *   commitTaken    parcel | as `commit`
- *   commitParcels  varint count | parcel, each | as `commit`
- *     parcel       number u48 | length of what was taken, varint | what was taken
- *     taken        storage key | u8 kind | varint count | (name, value) each, for each key
+ *   receipt         pop id u48 | storage key of one of the popped keys
+ *   ackPops         pop id u48, repeated
+ *   commitWithPop   pop | `commit` request
+ *   commitWithPops  varint count | count times pop | `commit` request
+ *     pop           pop id u48 | varint length | popped
+ *     popped        for each key: storage key | u8 kind | varint count | (name, value) pairs
  *
- * Storage keys, names and values have their length before them.
+ * Storage keys, names and values are length-prefixed.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -27,7 +27,7 @@ export function encodeLabel(number: number, { storageKey }: Place): Buffer {
 }
 
 export function decodeLabel(label: Buffer): { readonly number: number; readonly place: Place } {
-  const reader = new ByteReader('the label of a parcel', label);
+  const reader = new ByteReader('a pop receipt', label);
   return { number: reader.u48(), place: readPlace(reader) };
 }
 
@@ -38,19 +38,19 @@ export function encodeDelivered(numbers: readonly number[]): Buffer {
 }
 
 export function decodeDelivered(body: Buffer): readonly number[] {
-  const reader = new ByteReader('delivered parcels', body);
+  const reader = new ByteReader('a pop acknowledgement', body);
   const numbers: number[] = [];
   while (!reader.isAtEnd) numbers.push(reader.u48());
   return numbers;
 }
 
-/** What a unit has taken, under its number. */
+/** The elements that one transaction popped, and the id of that pop. */
 export interface NumberedTaken {
   readonly number: number;
   readonly taken: readonly Taken[];
 }
 
-/** The message that brings these parcels with a commit. */
+/** Attaches pops to an encoded commit, and returns the message type and body. */
 export function commitWith(
   parcels: readonly NumberedTaken[],
   commit: Buffer,
@@ -78,7 +78,7 @@ export function decodeCommitWith(
   kind: number,
   body: Buffer,
 ): { readonly parcels: readonly NumberedTaken[]; readonly commit: Buffer } {
-  const reader = new ByteReader('a commit of what was taken', body);
+  const reader = new ByteReader('a commit with popped elements', body);
   const count = kind === unitKinds.commitParcels ? reader.varint() : 1;
   reader.need(count);
   const parcels = Array.from({ length: count }, () => ({
@@ -89,13 +89,13 @@ export function decodeCommitWith(
 }
 
 export function decodeTaken(bytes: Buffer): readonly Taken[] {
-  const reader = new ByteReader('what was taken', bytes);
+  const reader = new ByteReader('a list of popped elements', bytes);
   const text = (): string => mapKey(reader.bytes(reader.varint()));
   const all: Taken[] = [];
   while (!reader.isAtEnd) {
     const place = readPlace(reader);
     const kind = elementKindOf(reader.byte());
-    if (kind === undefined) throw reader.error('names no kind of elements');
+    if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();
     reader.need(count);
     const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));

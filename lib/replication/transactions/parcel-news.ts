@@ -1,7 +1,8 @@
 /**
- * Tells the owners which parcels their clients have got: one message to each for all of a turn. An
- * owner that counts as down may keep them all the same: it has just begun, stands still, or is cut
- * off. So it hears of them when it is there. What was taken after it had gone it never had.
+ * Notifies owners that popped elements have reached their clients, with one message per owner per
+ * tick. An owner that is marked down may still hold the pops, because it may be starting, stalled
+ * or partitioned. It is therefore notified when it is back up, except of pops made well after it
+ * went down, which it never received.
  */
 import { nothing } from '../../base/later.ts';
 import type { AskingParts } from '../coordinator/common/parts.ts';
@@ -13,25 +14,25 @@ const againMs = 100;
 interface News {
   readonly numbers: readonly number[];
   readonly sinceMs: number;
-  /** When the oldest of them was taken. */
+  /** The time of the oldest pop in this batch. */
   readonly takenAtMs: number;
 }
 
-/** What is to be told again. */
+/** Acknowledgements that must be resent to one owner. */
 interface Unheard {
   readonly news: News[];
-  /** By then the owner did not answer. */
+  /** When the owner first failed to respond. */
   readonly sinceMs: number;
 }
 
 export class ParcelNews {
   readonly #parts: AskingParts;
-  /** For how long owners keep what they have not heard of. */
+  /** How long owners hold an unacknowledged pop. */
   readonly #keptMs: () => number;
-  /** The numbers of this turn, by owner. */
+  /** The pop ids acknowledged in this tick, by owner. */
   #latest = new Map<number, number[]>();
   #latestTakenAtMs = Number.POSITIVE_INFINITY;
-  /** By owner. */
+  /** Undelivered acknowledgements, by owner. */
   readonly #unheard = new Map<number, Unheard>();
 
   constructor(parts: AskingParts, keptMs: () => number) {
@@ -39,12 +40,12 @@ export class ParcelNews {
     this.#keptMs = keptMs;
   }
 
-  /** Whether an owner has yet to hear of any. */
+  /** True if some acknowledgements are waiting to be resent. */
   get isPending(): boolean {
     return this.#unheard.size > 0;
   }
 
-  /** `takenAtMs`: if that is long ago. */
+  /** Queues an acknowledgement. Pass `poppedAtMs` if the pop was not recent. */
   add(owner: number, number: number, takenAtMs: number = Number.POSITIVE_INFINITY): void {
     this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, takenAtMs);
     if (this.#latest.size === 0) this.#parts.system.timers.soon(() => this.#tellAll());
@@ -86,7 +87,7 @@ export class ParcelNews {
     for (const one of news) if (one.takenAtMs < latestMs) unheard.news.push(one);
   }
 
-  /** Until the owner is there, or no member any more. */
+  /** Resends once the owner is back up, or gives up when it is no longer a member. */
   #await(owner: number, wasAway = false): void {
     const { ring, system } = this.#parts;
     system.timers.after(againMs, () => {
@@ -108,7 +109,9 @@ export class ParcelNews {
     return [{ numbers, sinceMs, takenAtMs: sinceMs }];
   }
 
-  /** What an owner has put back by now that was there all the time is no news to it. */
+  /**
+   * Drops acknowledgements so old that an owner that stayed up has already requeued the elements.
+   */
   #stillKept(news: readonly News[]): readonly News[] {
     const earliestMs = this.#parts.system.clock.monotonicMs() - this.#keptMs();
     return news.filter(({ sinceMs }) => sinceMs > earliestMs);

@@ -1,17 +1,17 @@
 /**
- * Elements that a command has taken out of a key (BRPOP, ZPOPMIN, ...), on their way to its client.
- * The removal is stored before the client is answered, and any node may die in between. So all
- * owners of the key keep what was taken until the client's node tells them that the answer is
- * written. What is not delivered in time goes back where it was: it may be had twice then. The node
- * that has decided keeps it in its storage too, because it may die before another one has heard;
- * the others do once it is overdue.
+ * At-least-once delivery of popped elements (BRPOP, ZPOPMIN, ...). A removal is committed before
+ * the client gets its reply, and any node may die in between. All owners therefore hold the popped
+ * elements until the client's node acknowledges that it has written the reply. Elements that are
+ * not acknowledged in time are requeued at their original position, and may be delivered twice. The
+ * coordinator persists the pop immediately, because it may die before another owner receives it.
+ * The other owners persist it once the acknowledgement is overdue.
  *
- *   first owner --removal, with the parcel--> the other owners
- *               --answer, with its label----> node of the client --delivered--> all owners
+ *   coordinator --removal and pop-----> other owners
+ *               --reply and receipt---> client's node --acknowledgement--> all owners
  *
- * A node writes no answer to its client that is older than a request may be, and the owners wait
- * for twice as long. So nothing goes back on its way while the nodes are there. An owner that was
- * not, because it was down, stood still or cut off, waits once more: it may not have heard yet.
+ * The client's node discards replies older than the request timeout, and the owners wait twice that
+ * long, so healthy nodes never requeue an element that is still in transit. An owner that was down,
+ * stalled or partitioned waits one more period, since it may have missed the acknowledgement.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
@@ -31,11 +31,17 @@ import { StoredParcels } from './stored-parcels.ts';
 import type { Parcel, Unit, Units } from './unit.ts';
 import { encodeCommit } from './unit-messages.ts';
 
-/** Parcels kept at once; what further ones hold is lost if the answer is, as in Redis. */
+/**
+ * Maximum number of tracked pops. Beyond it, popped elements are lost if the reply is lost, as in
+ * Redis.
+ */
 const keptMax = 100_000;
-/** The time between two owners that put back the same: the later one hears of it and need not. */
+/**
+ * Staggers the owners' attempts to requeue a pop, so that later owners learn of the first and skip
+ * theirs.
+ */
 const apartMs = 1000;
-/** Most are delivered long before. */
+/** Delay before a replica persists a pop. Most pops are acknowledged much sooner. */
 const overdueMs = 200;
 
 interface ParcelParts extends AskingParts {
@@ -48,21 +54,21 @@ interface ParcelParts extends AskingParts {
 
 interface Contents {
   readonly taken: readonly Taken[];
-  /** No lower than those of its elements: a flush above it would have taken them. */
+  /** An upper bound on the elements' timestamps. A later flush would have deleted them. */
   readonly stamp: Stamp;
 }
 
 interface Kept extends Contents {
-  /** An earlier process of this node has packed it. */
+  /** True if the pop was recovered from a previous process of this node. */
   readonly isLeftOver: boolean;
-  /** By the monotonic clock. */
+  /** When tracking started, on the monotonic clock. */
   readonly sinceMs: number;
   readonly wait: Wait;
 }
 
-/** How something goes back. */
+/** Callbacks for an attempt to requeue popped elements. */
 interface Return {
-  /** The client has it after all, or its database was flushed. */
+  /** True if the pop has been acknowledged after all, or its database was flushed. */
   isVoid(): boolean;
   done(): void;
   failed(): void;
@@ -70,7 +76,7 @@ interface Return {
 
 const fromHere: Return = { isVoid: () => false, done: nothing, failed: nothing };
 
-/** What becomes of a parcel that the owners keep. */
+/** Acknowledges or requeues a pop that the owners are holding. */
 interface Keeper {
   end(number: number, place: Place): void;
   giveBack(number: number): void;
@@ -81,7 +87,7 @@ class SentParcel implements Parcel {
   readonly #number: number;
   readonly #place: Place;
 
-  /** `place`: of a key whose owners keep it. */
+  /** `recordKey` determines which owners hold the pop. */
   constructor(keeper: Keeper, number: number, place: Place) {
     this.#keeper = keeper;
     this.#number = number;
@@ -106,9 +112,9 @@ export class Parcels {
   readonly #units: () => Pick<Units, 'run'>;
   readonly #due: DelayLine;
   readonly #kept = new Map<number, Kept>();
-  /** The numbers of those that other nodes have sent lately. */
+  /** Ids of recently replicated pops that have not been persisted. */
   readonly #unstored: number[] = [];
-  /** Delivered lately: a parcel may arrive after that news, or once more. */
+  /** Recently acknowledged ids. A pop may arrive after its acknowledgement, or arrive twice. */
   #delivered = new Set<number>();
   #deliveredBefore = new Set<number>();
   #turnAtMs = 0;
@@ -119,7 +125,7 @@ export class Parcels {
     giveBack: (number) => this.#return(number),
   };
 
-  /** `units`: those in force now. */
+  /** `transactions` returns the current transaction manager. */
   constructor(parts: ParcelParts, units: () => Pick<Units, 'run'>) {
     this.#parts = parts;
     this.#units = units;
@@ -129,17 +135,23 @@ export class Parcels {
     this.#stored = new StoredParcels(parts);
   }
 
-  /** Keeps what the last process of this node has left. */
+  /** Resumes tracking the pops that the previous process persisted. */
   async restore(): Promise<void> {
     for (const parcel of await this.#stored.read()) this.#keep(parcel.number, parcel, true);
   }
 
-  /** Whether an owner may keep what a client has got, for all that this node has told it. */
+  /**
+   * True if an owner may still hold a delivered pop because this node's acknowledgement has not
+   * reached it.
+   */
   get hasUnheardNews(): boolean {
     return this.#news.isPending;
   }
 
-  /** Where no other node can lose the answer: it goes back only if its client stops waiting. */
+  /**
+   * Tracks a pop whose reply passes through no other node. It is requeued only if its client stops
+   * waiting.
+   */
   local(taken: readonly Taken[]): Parcel {
     return {
       label: emptyBytes,
@@ -148,7 +160,10 @@ export class Parcels {
     };
   }
 
-  /** What a unit of this node has taken; call it before the removal is stored. */
+  /**
+   * Tracks and persists a pop executed on this node. Must be called before the removal is
+   * committed.
+   */
   pack(taken: readonly Taken[]): NumberedTaken & { readonly sent: Parcel | undefined } {
     const number = this.#parts.system.random.u48();
     const parcel = { number, taken, stamp: this.#stampOf(taken) };
@@ -157,14 +172,17 @@ export class Parcels {
     return { number, taken, sent: first && new SentParcel(this.#keeper, number, first.place) };
   }
 
-  /** Until it is delivered. */
+  /** Holds a pop replicated by another node until it is acknowledged. */
   keep(number: number, taken: readonly Taken[]): void {
     if (!this.#keep(number, { taken, stamp: this.#stampOf(taken) })) return;
     if (this.#unstored.length === 0) this.#parts.system.timers.after(overdueMs, this.#storeOverdue);
     this.#unstored.push(number);
   }
 
-  /** Once their time has passed for the youngest of them too. */
+  /**
+   * Persists pops that are still unacknowledged, after a second delay so that the newest is overdue
+   * too.
+   */
   readonly #storeOverdue = (): void => {
     const numbers = this.#unstored.splice(0).filter((number) => this.#kept.has(number));
     if (numbers.length === 0) return;
@@ -176,7 +194,7 @@ export class Parcels {
     });
   };
 
-  /** False if it is known already, or there is no room. */
+  /** Returns false if the pop is already known or the limit is reached. */
   #keep(number: number, { taken, stamp }: Contents, isLeftOver = false): boolean {
     const isKnown = this.#isDelivered(number) || this.#kept.has(number);
     if (isKnown || this.#kept.size >= keptMax) return false;
@@ -195,25 +213,28 @@ export class Parcels {
     return Math.max(newestStamp(), replica.flushed.of(first?.place.db ?? 0));
   }
 
-  /** What another node has sent here with an answer, for a client that has asked then. */
+  /**
+   * Decodes the receipt in the reply to a request forwarded at `requestedAtMs`. Throws if the reply
+   * is too late.
+   */
   received(label: Buffer, askedAtMs: number): Parcel {
     const { settings, system } = this.#parts;
     if (system.clock.monotonicMs() - askedAtMs > settings().timeoutMs) {
-      throw new RedisError('UNCERTAIN the answer came too late: what was taken goes back');
+      throw new RedisError('UNCERTAIN the pop timed out; any removed elements will be requeued');
     }
     const { number, place } = decodeLabel(label);
     return new SentParcel(this.#keeper, number, place);
   }
 
   /**
-   * A node tells that these need not be kept. Settles once the storage has them no more: until then
-   * a crash would bring them back, so the node has to tell it again.
+   * Handles acknowledgements from a peer. Resolves once the pops are deleted from storage. A crash
+   * before that would restore them, so the peer must keep resending until then.
    */
   hearDelivered(numbers: readonly number[]): Later<void> {
     return this.#forgetDelivered(numbers) ? this.#parts.store.readable() : undefined;
   }
 
-  /** Whether any was stored here. */
+  /** Marks pops as acknowledged. Returns true if any of them was persisted here. */
   #forgetDelivered(numbers: readonly number[]): boolean {
     const { settings, system } = this.#parts;
     const nowMs = system.clock.monotonicMs();
@@ -242,11 +263,14 @@ export class Parcels {
     return kept;
   }
 
-  /** `keptSinceMs`: set if it has gone back. */
+  /**
+   * Stops tracking a pop and notifies the other owners. `keptSinceMs` is set if the pop was
+   * requeued.
+   */
   #end(number: number, { slot }: Place, keptSinceMs?: number): void {
     const { ring } = this.#parts;
     this.#forgetDelivered([number]);
-    // While the owners change, one of the former ones keeps it.
+    // During a layout change, the pop may be held by a former owner.
     for (const owner of new Set(ring.ownerSets(slot).flat())) {
       if (owner !== ring.self) this.#news.add(owner, number, keptSinceMs);
     }
@@ -268,11 +292,15 @@ export class Parcels {
       return;
     }
     const rank = Math.max(0, ring.ownersOf(first.place.slot).indexOf(ring.self));
-    // The first one waits too: a cut may have just ended, and the news be on its way.
+    // Even the first owner waits: a network partition may have just healed, with the
+    // acknowledgement in flight.
     system.timers.after((rank + 1) * apartMs, () => this.#return(number));
   }
 
-  /** The key has got other owners, which alone can put it back, or know that it is delivered. */
+  /**
+   * Transfers a pop to the key's new owners. Only they can requeue it or know that it was
+   * acknowledged.
+   */
   #handOn(number: number, kept: Contents, { slot }: Place): void {
     const { ring, settings, transport } = this.#parts;
     const { kind, body } = commitWith([{ number, taken: kept.taken }], encodeCommit(0, []));
@@ -284,7 +312,7 @@ export class Parcels {
     );
   }
 
-  /** Whether this node may have missed that the client has it. */
+  /** True if this node may have missed the acknowledgement. */
   #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: Place): boolean {
     const { ring, settings, succession } = this.#parts;
     const owners = ring.ownersOf(slot);
@@ -292,7 +320,7 @@ export class Parcels {
     return isLeftOver || succession.stoodStillSince(sinceMs) || ring.countTaking(owners) < needed;
   }
 
-  /** If this node still has it; else an owner does it in time. */
+  /** Requeues a pop if this node holds it. Otherwise an owner does so after the timeout. */
   #return(number: number): void {
     const kept = this.#forget(number);
     const [first] = kept?.taken ?? [];
@@ -312,16 +340,21 @@ export class Parcels {
       () => this.#units().run({ keys }, (unit) => (isVoid() ? 0 : putBack(unit, taken))),
       (count) => {
         counts.elementsReturned += count;
-        if (count > 0) system.log.verbose('elements that were not delivered are back', { count });
+        if (count > 0)
+          system.log.verbose('requeued popped elements whose delivery was not acknowledged', {
+            count,
+          });
         done();
       },
-      // A key that holds something else by now has no place for them.
+      // Discard the elements if the key now holds another type.
       (error) => (hasCode(error, 'wrong-type') ? done() : failed()),
     );
   }
 }
 
-/** Answers how many were not there. A key that is made anew for them gets its former expiry. */
+/**
+ * Reinserts the missing elements and returns their number. A recreated key gets its former expiry.
+ */
 function putBack(unit: Unit, taken: readonly Taken[]): number {
   let count = 0;
   for (const { place, kind, elements, expireAtMs = 0 } of taken) {

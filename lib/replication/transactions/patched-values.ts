@@ -1,21 +1,23 @@
 /**
- * The strings of which a unit of work changes parts. The first change copies the value, and later
- * ones are made in that copy: a transaction of a thousand SETBITs takes the memory and the time of
- * one.
+ * Applies partial string updates in place within a transaction. The first update copies the value
+ * and later ones modify that copy, so a thousand SETBITs cost about the memory and time of one.
  */
 import { copied, copyInto, room, view } from '../../base/bytes.ts';
 import { type Sibling, siblingKind } from '../../model/causal/record.ts';
 import type { ApplyLimits } from '../../model/strings/apply.ts';
 import type { Update } from '../../model/strings/update.ts';
 
-/** These bytes take the place of those in `old` from `offset` on. */
+/** Overwrites `old` with `bytes`, starting at `offset`. */
 export interface Patch {
   readonly old: Buffer;
   readonly offset: number;
   readonly bytes: Buffer;
 }
 
-/** undefined: the update is of another kind, finds no string, changes nothing or is refused. */
+/**
+ * Converts an append or range update to a patch. Returns undefined for other updates, a key that is
+ * not a string, an empty patch, or a result that would be too large.
+ */
 export function patchOf(
   update: Update,
   key: { readonly shown: Sibling | undefined },
@@ -33,20 +35,20 @@ export function patchOf(
 
 export interface Patched {
   readonly value: Buffer;
-  /** Makes the value before it whole again. Later patches are undone first. */
+  /** Restores the previous value. Patches must be undone in reverse order. */
   undo(): void;
 }
 
 export class PatchedValues {
-  /** The memory at whose beginning each value lies. */
+  /** The backing buffer of each patched value, which starts at offset 0 in it. */
   readonly #spaces = new Map<Buffer, Buffer>();
 
-  /** Whether a later patch may change these bytes, so that a reader has to copy what it keeps. */
+  /** True if a later patch may modify `value`, so that a reader must copy it to retain it. */
   has(value: Buffer): boolean {
     return this.#spaces.has(value);
   }
 
-  /** A value that is too short is filled up with zeros. */
+  /** Applies a patch, padding the value with zeros if it is too short. */
   patch({ old, offset, bytes }: Patch): Patched {
     const end = offset + bytes.length;
     const length = Math.max(old.length, end);
@@ -59,7 +61,10 @@ export class PatchedValues {
     return { value, undo: () => copyInto(space, offset, replaced) };
   }
 
-  /** A value that has grown once gets room to double, so that appending copies it seldom. */
+  /**
+   * Returns a backing buffer of at least `length`. Capacity doubles after the first copy, to
+   * amortize appends.
+   */
   #spaceOf(old: Buffer, length: number): Buffer {
     const own = this.#spaces.get(old);
     if (own !== undefined && length <= own.length) return own;

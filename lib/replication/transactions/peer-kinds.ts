@@ -1,31 +1,31 @@
-/** Message kinds of units of work. Part of the wire format: append only, 50..59 and 70..79. */
+/** Transaction message types. Part of the wire format: append only, within 50..59 and 70..79. */
 export const unitKinds = {
-  /** Keep these keys for me: I change them together with others. */
+  /** Requests a lease on the given keys. */
   lend: 50,
-  /** I have decided: the keys are yours again. */
+  /** Releases a lease after the transaction has executed. */
   giveBack: 51,
-  /** Store all these records, or none of them. */
+  /** Stores a transaction's records atomically. */
   commit: 52,
-  /** A client has loaded this script. */
+  /** Distributes a script that a client has loaded. */
   script: 53,
-  /** Which script has this SHA1? Empty: I do not know it either. */
+  /** Requests a script by its SHA1. The response is empty if the script is unknown. */
   scriptOf: 54,
-  /** A client has flushed the scripts. */
+  /** Propagates SCRIPT FLUSH. */
   noScripts: 55,
-  /** The function libraries have changed: read them again. */
+  /** Tells the receiver to reload the function libraries that have changed. */
   functions: 56,
-  /** A client of mine waits for an element of this key. */
+  /** Registers a client that is blocked on a key. */
   join: 57,
-  /** There may be an element for your client. */
+  /** Wakes a blocked client because an element may be available. */
   call: 58,
-  /** My client does not wait any more. */
+  /** Unregisters a blocked client. */
   leave: 59,
-  /** As `commit`, for what has only taken elements out for a client: see `parcels.ts`. */
+  /** Like `commit`, for a transaction that only popped elements; see `parcels.ts`. */
   commitTaken: 70,
-  /** The clients have got what these parcels had, or it is back. */
+  /** Reports that the given pops were delivered to their clients or requeued. */
   delivered: 71,
-  /** I still need the keys that you have lent me. */
+  /** Renews a lease. */
   renew: 72,
-  /** As `commitTaken`, for several units of one turn. */
+  /** Like `commitWithPop`, for several transactions executed in one tick. */
   commitParcels: 73,
 } as const;

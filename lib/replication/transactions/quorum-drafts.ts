@@ -1,6 +1,6 @@
 /**
- * What a unit of work over a ring decides on: what a quorum holds of its keys, together with what
- * this node holds by the time of the decision.
+ * Loads the records on which a ring transaction executes: a quorum read of its keys, merged with
+ * the local state at the time of execution.
  */
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import { after, allOf, type Later } from '../../base/later.ts';
@@ -25,18 +25,20 @@ import type { Loan } from './loans.ts';
 import type { Life } from './unit-commits.ts';
 import { late } from './unit-deadline.ts';
 
-/** What a unit asks other owners. */
+/** The quorum readers that transactions use for records and for collection elements. */
 export interface QuorumReads {
   readonly records: DigestReads;
   readonly elements: ElementReads;
 }
 
-/** Keys that are read at a time: more would keep this node and others from all else. */
+/**
+ * Maximum number of concurrent key reads. More would starve other work on this node and its peers.
+ */
 const readsMax = 500;
 
-/** How the keys of a unit are read. */
+/** Options for reading a transaction's keys. */
 export interface Terms {
-  /** How many answers are enough for a key. */
+  /** Returns the read quorum for a key. */
   readonly rOf: (place: Place) => number;
   readonly looksUp: LookUp | undefined;
   readonly usesSummaries: boolean;
@@ -63,8 +65,9 @@ export class QuorumDrafts {
   }
 
   /**
-   * As `Drafts.together`, on what a quorum holds of the keys; undefined: the loan has ended before,
-   * or what was read does not count any more. `known`: hands out these keys alone.
+   * Like `Drafts.together`, but based on a quorum read. Returns undefined if the lease expired or
+   * the read was invalidated before execution. The callback's `known` opens only the keys that were
+   * read.
    */
   async together<A>(
     places: readonly Place[],
@@ -78,21 +81,21 @@ export class QuorumDrafts {
     const beganMs = system.clock.monotonicMs();
     const known = await this.#read(places, terms);
     const nowMs = await expiries.settled(flatOf(known.values(), ({ siblings }) => siblings));
-    // A flush came in between: what was read is gone.
+    // Read again if a flush has invalidated the result.
     if (replica.flushed !== flushed) return this.together(places, terms, turn);
     const decideOn = (open: OpenDraft) => {
       if (!life.isOver.pending) throw late();
       if (!loan.isInForce()) return undefined;
-      // Others may have decided on this node's own keys meanwhile.
+      // Another node may have coordinated this node's keys in the meantime.
       if (succession.hasCeasedSince(beganMs)) return undefined;
-      // Rows have proved corrupt while they were loaded: other owners have to give them back.
+      // Corrupt rows were found during loading, and must first be restored from other owners.
       if (replica.actors.epoch !== epoch) return undefined;
       const openKnown: OpenDraft = (place, flushedBy = 0) => {
         const record = known.get(place.id);
         const isKnown = place.isElement || record !== undefined;
         const draft = isKnown ? open(place, flushedBy) : undefined;
         if (draft !== undefined && record !== undefined) {
-          // A unit before this one, in the same turn, may have emptied the database.
+          // An earlier transaction in the same tick may have flushed the database.
           const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
           const left = withoutFlushed(replica.forgotten.takeOut(place, record), stamp);
           const whole = merge(draft.record, left);
@@ -110,19 +113,19 @@ export class QuorumDrafts {
       const decided = await decide();
       if (decided !== undefined) return decided;
     } catch (error) {
-      // The row of an element may prove corrupt only now, when it is looked up.
+      // Corruption of an element's row may be detected only now, when it is looked up.
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       const elements = places.filter(({ isElement }) => isElement);
       const mended = await Promise.all(elements.map((place) => this.#mendIfCorrupt(place)));
       if (!mended.includes(true)) throw error;
       return undefined;
     }
-    // With thousands of keys this node may have been too busy to renew the loan.
+    // With thousands of keys, this node may have been too busy to renew the lease.
     await loan.renew();
     return decide();
   }
 
-  /** What a quorum holds of these keys, by their ids. */
+  /** Reads the keys from a quorum and returns their records by key id. */
   async #read(
     places: readonly Place[],
     { rOf, loan, life }: Terms,
@@ -138,7 +141,7 @@ export class QuorumDrafts {
     };
     for (let at = 0; at < places.length && life.isOver.pending; at += readsMax) {
       const done = allOf(places.slice(at, at + readsMax), readOne);
-      // Others want the keys, whatever has become of a read.
+      // Stop waiting at the deadline, so that a stuck read does not keep the keys locked.
       life.isOver.tell(done);
       await done;
     }
@@ -147,8 +150,8 @@ export class QuorumDrafts {
   }
 
   /**
-   * What a quorum holds of a key, and the member that has lent it; all that they hold of its
-   * elements is here by then.
+   * Reads a key from a quorum that includes the lease grantor, and merges those owners' elements
+   * into the local replica.
    */
   async #known(
     place: Place,
@@ -179,12 +182,15 @@ export class QuorumDrafts {
     try {
       await this.#parts.replica.absorb(place, record);
     } catch (error) {
-      // This node cannot keep what others hold, so another owner has to decide.
+      // This node cannot store the record, so another owner has to coordinate.
       throw error instanceof StoreError ? new NotCoordinator() : error;
     }
   }
 
-  /** Whether any live here below a key that shows none: other owners may have removed them. */
+  /**
+   * True if live elements exist locally under a key that is not a collection. Other owners may have
+   * removed them.
+   */
   #hasElements(place: Place): Later<boolean> {
     const { replica, system } = this.#parts;
     const areThere = (): boolean => replica.elements.collections.countOf(place) > 0;
@@ -193,9 +199,9 @@ export class QuorumDrafts {
   }
 
   /**
-   * Whether this node's row of a key with elements lacks anything of the record. That row says
-   * which elements and crates count. A read does not always repair it: not at an owner that is
-   * still filling itself, nor where it shows the same write.
+   * True if the local metadata record of a collection lacks writes that `record` has. It determines
+   * which elements and chunks are valid, and read repair does not always update it: not on an owner
+   * that is still bootstrapping, and not if the winning sibling is the same.
    */
   #isBehind(place: Place, record: Record): boolean {
     const { replica } = this.#parts;

@@ -1,12 +1,12 @@
 /**
- * Makes a key agree with its elements, after two sides of a split have changed them (rule:
- * collections).
+ * Reconciles a key's metadata record with its elements after both sides of a network partition have
+ * changed them (rule: collections).
  *
- *   the key has               its elements    it becomes
- *   a collection              are all gone    the string that lies beside it, or else deleted
- *   two collections           of one are gone the other one
- *   nothing, by a delete      are there       a collection
- *   a string                  are there       a collection, with the string beside it
+ *   key holds          elements            result
+ *   a collection       none left           the concurrent string if any, otherwise deleted
+ *   two collections    none of one type    the other collection
+ *   a tombstone        some exist          a collection
+ *   a string           some exist          a collection, with the string as a sibling
  */
 import {
   plainSibling,
@@ -26,7 +26,10 @@ import {
 import { collectionValue } from '../../storage/records/fills.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 
-/** What has to be done: a new record of the key, its delete, or a new life of this kind. */
+/**
+ * How to reconcile a key: write this record, delete the key, recreate it as this type, or do
+ * nothing.
+ */
 export type Remedy = Record | 'delete' | ElementKind | undefined;
 
 export function remedyFor(draft: Draft): Remedy {
@@ -35,19 +38,22 @@ export function remedyFor(draft: Draft): Remedy {
     if (draft.collection.size > 0) return withoutEmptied(draft);
     const others = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
     if (visible(others, nowMs) !== undefined) return others;
-    // A stream may be empty, unless the other side has ended it.
+    // An empty stream is valid, unless it was deleted concurrently.
     const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
     return shown === undefined || mayStay ? undefined : 'delete';
   }
   const kind = draft.collection.anyKind;
   if (shown === undefined) return elementKindOf(kind);
-  // Other owners may know of a later string, which has seen the elements.
+  // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
   const life = plainSibling(draft.issue(record.vv), collectionValue(kind, []));
   return put(record, nothingSeen, { ...life, kind: siblingKind.collection });
 }
 
-/** Two sides have made collections of different types, and the one that shows has no elements. */
+/**
+ * For concurrently created collections of different types, drops the winner if it is empty. Returns
+ * undefined otherwise.
+ */
 export function withoutEmptied({ collection, collectionShown, record }: Draft): Record | undefined {
   if (collectionShown === 0 || collection.sizeOf(collectionShown) > 0) return undefined;
   const isEmptied = ({ kind, bytes }: Sibling): boolean =>
@@ -57,8 +63,9 @@ export function withoutEmptied({ collection, collectionShown, record }: Draft): 
 }
 
 /**
- * A key that was deleted beside elements that the delete had not seen, if the unit has looked at
- * them: they show at once, and so does their key, before it is made anew.
+ * Returns a placeholder value for a deleted key if the transaction has loaded elements that the
+ * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
+ * before it is recreated.
  */
 export function unseenCollection(draft: Draft): Visible | undefined {
   const kind = draft.knownCollection?.anyKind ?? 0;

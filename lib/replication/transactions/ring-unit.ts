@@ -25,42 +25,42 @@ export interface UnitParts extends CommitParts {
   readonly underWay: UnderWay;
 }
 
-/** What the units of one node share. */
+/** State shared by all ring transactions of a node. */
 export interface UnitSurroundings {
   readonly parts: UnitParts;
   readonly outside: Coordinator;
   readonly owners: Owners;
   readonly commits: UnitCommits;
-  /** It runs when its keys are borrowed and read. */
+  /** Queues an attempt, which runs once its keys are leased and read. */
   join(waiting: Waiting): void;
 }
 
-/** What a unit decides on. */
+/** The time, records and lease with which an attempt executes. */
 export interface Basis {
   readonly atMs: number;
   readonly voids: VoidRuns;
   readonly loan: Loan;
 }
 
-/** A run of a unit that waits for its turn. */
+/** A transaction attempt that is queued for its keys. */
 export interface Waiting extends Turn {
-  /** By the monotonic clock. */
+  /** When the attempt was queued, on the monotonic clock. */
   readonly sinceMs: number;
   readonly places: readonly Place[];
-  /** The keys by which this node was chosen. */
+  /** The declared keys, by which the transaction was routed to this node. */
   readonly known: readonly Place[];
   readonly needs: UnitNeeds;
   readonly life: Life;
-  /** See `UnitGround`. */
+  /** True if summaries may be used in place of evicted collections. */
   readonly usesSummaries: boolean;
-  /** A read that it shared with others has failed. */
+  /** Set after a shared read has failed, so that the attempt is retried on its own. */
   isAlone: boolean;
   run(basis: Basis): void;
 }
 
 /**
- * This node has stood still since the unit came: another one may have run it by now, and later
- * writes may have come.
+ * Thrown if this node has stalled since the transaction arrived. Another node may have run it in
+ * the meantime, and later writes may have been applied.
  */
 const heldUp = new NotCoordinator();
 
@@ -80,12 +80,12 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   readonly #parts: UnitParts;
   readonly #body: (unit: Unit) => T;
   readonly #elsewhere: (() => Later<T>) | undefined;
-  /** Of its last run. */
+  /** The context of the latest attempt. */
   #basis: Basis | undefined;
   #hasJoined = false;
   #isHeldUp = false;
 
-  /** See `Units.run`. */
+  /** For the parameters, see `TransactionManager.run`. */
   constructor(
     around: UnitSurroundings,
     needs: UnitNeeds,
@@ -99,7 +99,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.#elsewhere = elsewhere;
     this.needs = needs;
     this.limits = parts.settings().limits;
-    // The keys are borrowed, and the unit may begin again later.
+    // Copy the borrowed keys, because the transaction may be retried later.
     this.places = needs.keys.map(({ db, key }) => parts.locator.locate(db, key));
     this.sinceMs = parts.system.clock.monotonicMs();
     this.deadline = new UnitDeadline(parts, this);
@@ -174,7 +174,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     return waiting.answer;
   }
 
-  /** It has its turn. */
+  /** Called when an attempt is about to execute. */
   standOn(basis: Basis): void {
     this.#basis = basis;
     this.nowMs = basis.atMs;
@@ -183,7 +183,8 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
 
   commit(outcome: Outcome): Later<void> {
     const { decisions, underWay } = this.#parts;
-    // A peer sends refused writes again, and a read behind them must not be answered before.
+    // A peer retries rejected writes, so a read pipelined after them must be rejected too, to
+    // preserve the order.
     const isForPeer = this.recipient?.isElsewhere === true;
     const changes = outcome.changed.length + outcome.flushes.size;
     if (this.#isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
@@ -216,7 +217,10 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     return this.#parts.replica.forgotten.takeOutOfContext(place, context);
   }
 
-  /** Above what has been written since the others were asked, as far as the unit has read it. */
+  /**
+   * Returns a flush timestamp above every member's, and above any newer write that the transaction
+   * has read.
+   */
   drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp {
     const { replica, system, newestStamp } = this.#parts;
     const newest = unit.once(() => newestOfRing(this.#parts, dbs));

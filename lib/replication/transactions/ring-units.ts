@@ -1,7 +1,7 @@
 /**
- * Units of work over a ring. A unit runs at a node that owns all its keys (`unit-routes.ts`). It
- * borrows the keys from their first owners, reads a quorum, decides in one turn, and gives them
- * back.
+ * Transactions on a multi-node ring. A transaction runs on a node that owns all its keys
+ * (`unit-routes.ts`). It acquires leases from the keys' coordinators, reads a quorum, executes in a
+ * single tick and releases the leases.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { Deferred, type Later } from '../../base/later.ts';
@@ -30,26 +30,29 @@ import { haveCommonOwner, nodeForUnit } from './unit-routes.ts';
 import { VoidRuns } from './void-runs.ts';
 
 const apart =
-  'CROSSSLOT no node owns all keys of this transaction or script: ' +
-  'give them one {hash tag} in their names';
+  'CROSSSLOT no node owns all keys of this transaction or script; use the same {hash ' +
+  'tag} in their names';
 
-/** A loan that counts as under way until it is given back. */
+/** A lease that counts as an operation in flight until it is released. */
 interface Borrowed {
   readonly loan: Loan;
   giveBack(): void;
 }
 
-/** The wait before a lender that has refused is asked again. */
+/** Delay before a rejected lease request is retried. */
 const askAgainMs = 20;
 
 /**
- * How long units run one after another before others have their turn: longer where it has taken
- * long to get the keys, as on a busy machine, or most of the time would go into that.
+ * The time slice in which queued transactions run back to back. It grows with the time taken to
+ * lease and read the keys, which would otherwise dominate on a busy machine.
  */
 const turnMs = 10;
 const turnMsMax = 100;
 const turnShare = 0.25;
-/** Units that share a read. More would be prepared for it again and again, until their turn. */
+/**
+ * Maximum number of transactions that share a quorum read. Any more would miss the time slice and
+ * be prepared repeatedly.
+ */
 const sharersMax = 300;
 
 export interface UnitPorts extends LoanPorts {
@@ -92,7 +95,10 @@ export class RingUnits implements Units {
     return unit.answer;
   }
 
-  /** Those that may share a read run together, up to `sharersMax`; the others one by one. */
+  /**
+   * Runs the next batch: up to `maxBatchSize` transactions that can share a read, or one that must
+   * run alone.
+   */
   #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
     const endAt = all.findIndex(({ isAlone }, at) => isAlone || at === sharersMax);
     if (endAt < 0) return this.#serve(all, has);
@@ -105,7 +111,10 @@ export class RingUnits implements Units {
     return left.then((first) => [...first, ...all.slice(some.length)]);
   }
 
-  /** Runs units together, on what a quorum holds of all their keys. */
+  /**
+   * Runs a batch of transactions on one quorum read of all their keys. Returns the attempts that
+   * did not run.
+   */
   async #serve(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
     const waiting = all.filter((one) => this.#ownsKeysOf(one));
     if (waiting.length === 0) return [];
@@ -118,7 +127,8 @@ export class RingUnits implements Units {
     has(places.map(({ slot }) => slot));
     for (const one of waiting) longWaits.noteAll('queue', one.sinceMs, () => one.slots);
     try {
-      // Only from the loan on does this node keep the rows of keys that get other owners.
+      // Check ownership again: rows that move to other owners are retained only while the lease is
+      // held.
       if (!this.#owns(places)) return waiting;
       const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
       const usesSummaries = waiting.every((one) => one.usesSummaries);
@@ -136,7 +146,8 @@ export class RingUnits implements Units {
       return waiting.slice(served?.answer ?? 0);
     } catch (error) {
       if (waiting.length === 1 || !(error instanceof RedisError)) throw error;
-      // None has run, and the key that cannot be read may be that of one of them alone.
+      // Nothing has run yet. The unreadable key may belong to just one transaction, so retry them
+      // separately.
       for (const one of waiting) one.isAlone = true;
       return waiting;
     } finally {
@@ -144,7 +155,7 @@ export class RingUnits implements Units {
     }
   }
 
-  /** Runs the first of these units, at least one; answers how many. */
+  /** Runs transactions until `endAtMs`, but at least one. Returns the number processed. */
   #runUntil(endAtMs: number, waiting: readonly Waiting[], basis: Basis): number {
     const { clock } = this.#parts.system;
     let count = 0;
@@ -158,8 +169,8 @@ export class RingUnits implements Units {
   }
 
   /**
-   * Fails a unit that needs keys of other nodes; those that wait with it go on. If its keys have
-   * got other owners while it waited, one of those runs it.
+   * Fails a transaction that needs keys that this node does not own, without affecting the rest of
+   * its batch. If its declared keys moved while it waited, it is rerouted to a new owner.
    */
   #ownsKeysOf(waiting: Waiting): boolean {
     if (this.#owns(waiting.places)) return true;
@@ -172,14 +183,14 @@ export class RingUnits implements Units {
   }
 
   /**
-   * Nothing has happened yet: if a lender dies or does not coordinate yet, it or the next is asked.
-   * Only what goes by the lenders of its beginning is under way: a member that takes over waits for
-   * that, and lends nothing meanwhile.
+   * Acquires a lease, retrying if a grantor fails or is not coordinating yet; nothing has executed
+   * at this point. Each try counts as a separate in-flight operation, because a member acquiring
+   * leadership waits for earlier operations and grants no leases meanwhile.
    */
   async #take(places: readonly Place[], life: Life): Promise<Borrowed> {
     const { ring, system, underWay, decisions } = this.#parts;
     while (life.isOver.pending) {
-      // While a layout has just been given up, two nodes may take themselves for the first owner.
+      // Just after a layout is retired, two nodes may both consider themselves the coordinator.
       if (ring.isDisputed) {
         await Promise.race([ring.nextChange(), life.isOver]);
         continue;
@@ -194,7 +205,7 @@ export class RingUnits implements Units {
           decision.end();
           borrowing.end();
         };
-        // By another layout the keys have other lenders.
+        // After a layout change, the keys may have different grantors.
         const isOfNow = ring.oldest === oldest && loan.isInForce();
         if (life.isOver.pending && isOfNow) return { loan, giveBack };
         giveBack();
@@ -220,7 +231,7 @@ function ownersIn({ replica, ring, settings }: UnitParts): Owners {
   };
 }
 
-/** All keys of these units, each once. */
+/** Returns the distinct keys of these transactions. */
 function placesOf(waiting: readonly Waiting[]): readonly Place[] {
   const only = waiting.length === 1 ? waiting[0] : undefined;
   if (only !== undefined && only.places.length < 2) return only.places;
@@ -228,7 +239,9 @@ function placesOf(waiting: readonly Waiting[]): readonly Place[] {
   return [...new Map(places.map((place) => [place.id, place])).values()];
 }
 
-/** What units that run together share; it is over when the time of all of them is. */
+/**
+ * Returns the combined request state of a batch, which times out when all its transactions have.
+ */
 function lifeOfAll(waiting: readonly Waiting[]): Life {
   const only = waiting.length === 1 ? waiting[0] : undefined;
   if (only !== undefined) return only.life;

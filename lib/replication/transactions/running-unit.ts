@@ -1,4 +1,4 @@
-/** One run of a unit of work, as its body sees it. */
+/** One attempt at a transaction, as seen by the transaction body. */
 import type { Later } from '../../base/later.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
@@ -9,23 +9,26 @@ import { noRequest, type Request, type Steps } from './steps.ts';
 import type { Crates, Unit } from './unit.ts';
 import { UnitView } from './unit-view.ts';
 
-/** More than one command of a unit ever asks for. */
+/** Step numbers reserved for each command. No command needs this many. */
 const stepsMax = 2 ** 30;
 
 export class RunningUnit implements Unit {
   readonly view: UnitView;
   readonly nowMs: number;
-  /** Of an attempt that has emptied a database, which cannot be taken back by itself. */
+  /**
+   * The error of a command that failed after a flush. A flush cannot be undone separately, so the
+   * transaction fails.
+   */
   failure: unknown;
   comesFirst = false;
-  /** The last request that was begun before the run was void, and its step. */
+  /** The last command started before the run became speculative, and its step number. */
   soundRequest: Request = noRequest;
   soundAt = 0;
   readonly #steps: Steps;
   readonly #furthest: number;
   #asked = 0;
   #request: Request = noRequest;
-  /** How many answers of each kind were asked for. */
+  /** Number of `memoize` calls so far, by kind. */
   #kept: Map<string, number> | undefined;
   #committed: (() => void)[] | undefined;
   #reports: (() => void)[] | undefined;
@@ -117,7 +120,7 @@ export class RunningUnit implements Unit {
     this.#reports.push(report);
   }
 
-  /** The run has ended, and is not void. */
+  /** Runs the `unlessSpeculative` callbacks. Called when a run ends without being speculative. */
   counts(): void {
     if (this.#reports !== undefined) for (const report of this.#reports.splice(0)) report();
   }
@@ -152,7 +155,7 @@ export class RunningUnit implements Unit {
     this.#committed.push(run);
   }
 
-  /** Whether something has to be done once it is committed. */
+  /** True if any `onCommit` callbacks are registered. */
   get awaitsCommit(): boolean {
     return this.#committed !== undefined;
   }

@@ -1,36 +1,39 @@
 /**
- * Scripts are known everywhere: what a client loads at one node goes to all members that are up,
- * and to each that comes up later. A node that is asked for a script it does not know asks the
- * others.
+ * Distributes scripts across the ring. A script loaded on one node is sent to all members that are
+ * up, and to the others when they come up. A node that is asked to run an unknown script fetches it
+ * from its peers.
  */
 import { emptyBytes, own } from '../../base/bytes.ts';
 import { type Later, nothing } from '../../base/later.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import { unitKinds } from './peer-kinds.ts';
 
-/** The scripts of this node, as text. */
+/** Access to the source text of this node's scripts. */
 export interface ScriptSources {
-  /** `sha1`: in lower case. */
+  /** `sha1` must be in lower case. */
   sourceOf(sha1: string): Buffer | undefined;
-  /** The scripts that stay until they are flushed. */
+  /** Returns the scripts that are retained until SCRIPT FLUSH. */
   loaded(): Iterable<Buffer>;
   learn(source: Buffer): void;
   flush(): void;
 }
 
-/** The names of function libraries, which are stored like data: reading by name is quick. */
+/**
+ * Function libraries are stored like ordinary data, so peers exchange only their names, which allow
+ * a fast lookup.
+ */
 interface FunctionNames {
-  /** Those that this node knows. */
+  /** Returns the names of the libraries known to this node. */
   names(): Iterable<string>;
-  /** These have been stored or deleted, and perhaps others. */
+  /** Called when libraries were stored or deleted. The list of names may be incomplete. */
   changed(names: readonly string[]): void;
 }
 
 export interface ScriptExchangePorts {
   others(): Iterable<PeerId>;
-  /** One that stands still is down, though its link is not. */
+  /** A stalled peer counts as down even though its link is still connected. */
   isUp(peer: PeerId): boolean;
-  /** Throws a RedisError for a node that is no member. */
+  /** Throws a RedisError if `from` is not a ring member. */
   refuse(from: PeerId): void;
 }
 
@@ -54,7 +57,7 @@ export class ScriptExchange {
     this.#ports = ports;
   }
 
-  /** Answers other members from now on. */
+  /** Registers the message handlers. */
   start(known: KnownScripts): void {
     const { refuse } = this.#ports;
     const { scripts, functions } = known;
@@ -80,7 +83,7 @@ export class ScriptExchange {
     });
   }
 
-  /** It may have started anew, and know none. */
+  /** Sends all scripts and library names to a peer that came up, since it may have restarted. */
   peerUp(peer: PeerId): void {
     if (this.#known === undefined) return;
     const { scripts, functions } = this.#known;
@@ -96,7 +99,7 @@ export class ScriptExchange {
     return this.#tell(unitKinds.functions, textOf(names));
   }
 
-  /** Settles once all members that are up know the script. */
+  /** Resolves once all members that are up have received the script. */
   share(source: Buffer): Later<void> {
     return this.#tell(unitKinds.script, source);
   }
@@ -105,7 +108,7 @@ export class ScriptExchange {
     return this.#tell(unitKinds.noScripts, emptyBytes);
   }
 
-  /** Asks the others one after the other. */
+  /** Fetches a script by querying peers one at a time. */
   async find(sha1: string): Promise<Buffer | undefined> {
     for (const peer of this.#reachable) {
       if (!this.#ports.isUp(peer)) continue;
@@ -120,7 +123,10 @@ export class ScriptExchange {
     return [...this.#ports.others()].filter((peer) => this.#transport.isConnected(peer));
   }
 
-  /** One that is down gets it when it goes on, and is not waited for. */
+  /**
+   * Sends to all connected peers, but waits only for those that are up. A stalled peer gets the
+   * message when it resumes.
+   */
   #tell(kind: number, body: Buffer): Later<void> {
     const peers = this.#reachable;
     if (peers.length === 0) return undefined;
@@ -132,7 +138,7 @@ export class ScriptExchange {
   }
 }
 
-/** Names of libraries have no spaces. */
+/** Spaces are safe as separators, because library names cannot contain them. */
 function textOf(names: Iterable<string>): Buffer {
   return Buffer.from([...names].join(' '), 'latin1');
 }

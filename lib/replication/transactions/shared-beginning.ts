@@ -1,12 +1,12 @@
 /**
- * What the names of keys that are used together have in common: `queue:mail:` for `queue:mail:wait`
- * and `queue:mail:done`, `mail` for `mail` and `mail:done`.
+ * Finds the common prefix of keys that are used together: `queue:mail:` for `queue:mail:wait` and
+ * `queue:mail:done`, or `mail` for `mail` and `mail:done`.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 
 /**
- * Up to the last sign that is neither a letter nor a digit; if there is none, the word with which
- * all begin; often nothing.
+ * Returns the common prefix up to its last non-alphanumeric character. If it has none, returns the
+ * whole word with which all names start, or else an empty buffer.
  */
 export function sharedBeginning(names: readonly Buffer[]): Buffer {
   const [first = emptyBytes, ...others] = names;
@@ -23,10 +23,10 @@ function sharedBytes(a: Buffer, b: Buffer, most: number): number {
   return count;
 }
 
-/** Stands for the end of a name. */
+/** Represents the end of a name. */
 const noWordByte = 0;
 
-/** The bytes of characters beyond ASCII belong to words as well. */
+/** Bytes of non-ASCII characters also count as word characters. */
 function isWordByte(byte: number): boolean {
   const letter = byte | 0x20;
   return (letter >= 0x61 && letter <= 0x7a) || (byte >= 0x30 && byte <= 0x39) || byte >= 0x80;

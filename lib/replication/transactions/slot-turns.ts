@@ -1,37 +1,41 @@
 /**
- * Units that want the first slot of one under way, or any slot that one has for itself by then,
- * take turns with it, and each builds on a quorum read that began after it arrived. Those that
- * arrive while one is under way share the next: a queue that twenty workers take from costs the
- * round trips of one. They run one after another, each on what the one before it made.
+ * Queues and batches transactions by slot. Each transaction needs a quorum read that started after
+ * it arrived. Transactions that arrive while a conflicting batch is running share the next read, so
+ * twenty workers popping from one queue cost the round trips of one. They execute in order, each on
+ * the result of the previous one.
  *
- * A slot that is only waited for holds up no other unit, unless it is the first: they may be
- * served before.
+ * A running batch blocks the first slot of each of its transactions and all slots that it has
+ * leased. Other slots, for which it is still waiting, remain available, so later transactions may
+ * overtake it there.
  */
 import { pushed } from '../../base/lists.ts';
 
 export interface Turn {
-  /** Of its keys. */
+  /** The slots of the transaction's keys. */
   readonly slots: readonly number[];
-  /** It has run and lacked something: it goes first, or what it has learnt is out of date. */
+  /**
+   * True for a rerun after missing data. It goes first, before the keys that it discovered become
+   * outdated.
+   */
   readonly isAgain?: boolean;
-  /** Those before it have had their turn. */
+  /** Called when the preceding batch has finished. */
   advance?(): void;
-  /** The unit does not run any more. */
+  /** Fails the transaction without running it. */
   fail(error: unknown): void;
 }
 
-/** To be called with the slots that no other unit can use until these are served. */
+/** Reports the slots that the running batch holds exclusively until it finishes. */
 export type Claim = (slots: readonly number[]) => void;
 
-/** Serves some that have waited together; answers those that have to wait for the next time. */
+/** Runs a batch and returns the entries that must wait for the next one. */
 export type Serve<T extends Turn> = (turns: readonly T[], has: Claim) => Promise<readonly T[]>;
 
-/** Where units without keys take turns. */
+/** The pseudo-slot on which transactions without keys queue. */
 const noSlot = -1;
 
 export class SlotTurns<T extends Turn> {
   readonly #serve: Serve<T>;
-  /** Slots of those that are being served, each with the units that came too late. */
+  /** For each slot claimed by a running batch, the transactions waiting for the next batch. */
   readonly #late = new Map<number, T[]>();
 
   constructor(serve: Serve<T>) {

@@ -1,9 +1,10 @@
 /**
- * What a unit of work may do while most owners of its keys are away (sloppy quorum).
+ * Sloppy quorum rules for transactions, for when most owners of their keys are down.
  *
- * Owners that come back decide without the hints that wait for them. So a change that only hints
- * hold may be replaced, as that of a single INCR may. A unit that has decided on two keys would be
- * undone by half, and the sum of two accounts would change: it needs the owners themselves.
+ * Owners that come back execute writes before they have received their hints. A change held only in
+ * hints may therefore be overwritten, as can happen to a single INCR. A transaction that updated
+ * two keys could lose half its effect, changing the total of two accounts, so it requires
+ * acknowledgements from real owners.
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -17,7 +18,10 @@ interface StandInParts {
   readonly settings: () => OperationSettings;
 }
 
-/** Whether hints for these changes count toward W. Those of elements do not: no read finds them. */
+/**
+ * True if hints for these changes may count toward W. Hints for elements never do, because reads do
+ * not consult them.
+ */
 export function mayBeHinted(
   parts: StandInParts,
   changed: readonly Draft[],
@@ -27,7 +31,10 @@ export function mayBeHinted(
   return changed.filter(({ place }) => ignores?.(place) !== true).length <= 1;
 }
 
-/** The most answers that one of these units asks for of a key; fewer if they only overwrite it. */
+/**
+ * Returns a function that gives each key's read quorum: the highest R in the batch. It is lowered
+ * to the number of live owners if all the transactions only overwrite the key.
+ */
 export function answersFor(
   parts: StandInParts,
   units: readonly { readonly needs: UnitNeeds }[],

@@ -1,6 +1,6 @@
 /**
- * What a unit of work asks that cannot be answered in its turn (`Unit.once`, `Unit.keep`). Each
- * step is begun once, and the runs after it find its answer here.
+ * Caches the results of a transaction's asynchronous steps (`Transaction.once`,
+ * `Transaction.memoize`). Each step is started once, and later attempts reuse its result.
  */
 import { RedisError } from '../../base/errors.ts';
 import { isLater, type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
@@ -8,34 +8,39 @@ import { NotHere, notHere } from './unit.ts';
 
 type Answer = { readonly value: unknown } | { readonly error: unknown };
 
-/** The words of the command that a step belongs to, where runs may differ in that. */
+/** The arguments of the command to which a step belongs, used to detect attempts that diverge. */
 export type Request = readonly Buffer[];
 export const noRequest: Request = [];
 
-/** How often the answer to a step may prove to be that to another request. */
+/** Maximum number of times that a step's result may be discarded because its command changed. */
 const changesMax = 50;
-/** How many runs may lack a key for another request, and get no further than the one before. */
+/** Maximum number of attempts that miss a key for a different command without making progress. */
 const straysMax = 200;
 
-const unsteady = 'TRYAGAIN the script asks for something else each time that it is begun';
+const unsteady =
+  'TRYAGAIN the script used different keys or scan arguments on every attempt; nothing ' +
+  'was written';
 
 export class Steps {
-  /** Of the steps that were begun, by their numbers. */
+  /** The command of each started step, by step number. */
   #requests:
     | Map<number | string, { readonly request: Request; readonly changes: number }>
     | undefined;
-  /** Made for the first one: most units ask for nothing. */
+  /** Allocated lazily, because most transactions have no asynchronous steps. */
   #answers: Map<number | string, Answer> | undefined;
   #waits: PromiseLike<unknown>[] = [];
-  /** How many the longest run has begun. */
+  /** The highest step count that any attempt has reached. */
   furthest = 0;
-  /** A run has asked for something else than the one before it. */
+  /** True if an attempt issued a different command than the previous attempt. */
   hasStrayed = false;
   #strays = 0;
   #lackedAt = -1;
   #lackedFor = noRequest;
 
-  /** A run has lacked a key, first for this request at this step. */
+  /**
+   * Records the step and command at which an attempt first missed a key. Throws if attempts keep
+   * diverging.
+   */
   noteLack(at: number, request: Request): void {
     const isStray = at <= this.#lackedAt && !isSame(request, this.#lackedFor);
     this.#lackedAt = at;
@@ -46,7 +51,7 @@ export class Steps {
     if (this.#strays > straysMax) throw new RedisError(unsteady);
   }
 
-  /** Settles when all answers are here. */
+  /** Resolves when all started steps have completed. */
   settled(): Later<void> {
     const waits = this.#waits;
     this.#waits = [];
@@ -65,7 +70,10 @@ export class Steps {
     return value;
   }
 
-  /** `at`: its number, or its name. */
+  /**
+   * Returns the result of the step with number or name `at`. If it is not available yet, starts the
+   * step and aborts the attempt.
+   */
   take<A>(at: number | string, start: () => Later<A>, request: Request = noRequest): A {
     const known = this.#answers?.get(at);
     if (known !== undefined && this.#isFor(at, request)) {
@@ -86,7 +94,7 @@ export class Steps {
             settle();
           },
           (error) => {
-            // If the step itself lacked something, the next run starts it again.
+            // If the step itself was missing data, the next attempt starts it again.
             if (!(error instanceof NotHere)) answers.set(at, { error });
             settle();
           },

@@ -1,10 +1,10 @@
 /**
- * Parcels (parcels.ts) in the storage. One that this node has packed is written ahead of the
- * removal of its elements, so no crash leaves the removal without it.
+ * Persists unacknowledged pops (parcels.ts). The coordinator writes a pop before the removal of its
+ * elements, so that a crash never leaves the removal without the pop.
  *
- *   u8 version (1) | number u48 | stamp | what was taken (parcel-messages.ts)
+ *   u8 version (1) | pop id u48 | timestamp | popped elements (parcel-messages.ts)
  *
- * The keys of the rows are used again, so that a busy queue leaves the engine few deleted ones.
+ * Row keys are reused, so that a busy queue leaves few deletion markers in the storage engine.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -22,19 +22,19 @@ import { pagesOf } from '../../storage/replica/rows/row-pages.ts';
 import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.ts';
 
 export interface StoredParcel extends NumberedTaken {
-  /** No lower than those of its elements. */
+  /** An upper bound on the timestamps of the popped elements. */
   readonly stamp: Stamp;
 }
 
 const version = 1;
 const usualBytes = 256;
 const pageRows = 1000;
-/** A storage that fails takes no removal either. */
+/** Write errors can be ignored, because failed storage rejects the removal as well. */
 const unheeded = { settle: nothing, fail: nothing };
 
 export class StoredParcels {
   readonly #parts: { readonly store: Store; readonly system: System };
-  /** The key of the row of each parcel, by its number. */
+  /** The row key of each pop, by pop id. */
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
   #keyCount = 0;
@@ -43,7 +43,7 @@ export class StoredParcels {
     this.#parts = parts;
   }
 
-  /** What the last process has left; call it once, before anything is added. */
+  /** Loads the pops left by the previous process. Must be called once, before `add`. */
   async read(): Promise<readonly StoredParcel[]> {
     const { store, system } = this.#parts;
     const parcels: StoredParcel[] = [];
@@ -68,7 +68,7 @@ export class StoredParcels {
     store.writeFor(unheeded, [sealFact(key, body, system.hashes.crc32)], []);
   }
 
-  /** False: it is not here. */
+  /** Returns false if the pop is not stored. */
   remove(number: number): boolean {
     const key = this.#keys.get(number);
     if (key === undefined) return false;
@@ -85,7 +85,7 @@ export class StoredParcels {
   #take({ key, value }: Put): readonly StoredParcel[] {
     const { hashes, log } = this.#parts.system;
     if (!isSound(key, value, hashes.crc32)) {
-      log.warning(unreadable, { error: 'a row fails its checksum' });
+      log.warning(unreadable, { error: 'row checksum mismatch' });
       this.#delete(Buffer.from(key));
       return [];
     }
@@ -96,11 +96,11 @@ export class StoredParcels {
   }
 }
 
-const unreadable = 'elements that were on their way to clients cannot be read';
+const unreadable = 'failed to read unacknowledged pops; this node cannot requeue their elements';
 
 function decodeParcel(body: Buffer): StoredParcel {
-  const reader = new ByteReader('a stored parcel', body);
+  const reader = new ByteReader('a stored pop', body);
   const found = reader.byte();
-  if (found !== version) throw new StoreError('format', `parcel format ${found}`);
+  if (found !== version) throw new StoreError('format', `unacknowledged pop format ${found}`);
   return { number: reader.u48(), stamp: reader.stamp(), taken: decodeTaken(reader.rest()) };
 }

@@ -1,9 +1,9 @@
 /**
- * Changes of elements in a collection that has been filled with crates (storage/records/fills.ts). From
- * then on a record of its own counts for the element. If it is in a crate, that record has to stay
- * as long as the crate does, else what the crate says would be back: it has a sibling that is
- * `uncrated`, beside the new value or in the place of the removed one. Other records may be
- * forgotten as usual.
+ * Updates elements of a collection that is based on a snapshot (storage/records/fills.ts). An
+ * updated element gets its own record, which overrides the snapshot. If the element is in a chunk,
+ * that record must live as long as the chunk, or the old value would reappear. It therefore gets an
+ * `uncrated` marker sibling, next to the new value or in place of the removed one. Other element
+ * records are purged as usual.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import {
@@ -28,7 +28,10 @@ export interface Fills {
   readonly cleared: VersionVector;
 }
 
-/** `isThere`: readers are shown the element. `value`: the new one; undefined: it is removed. */
+/**
+ * Returns the element's new record. `exists` is true if the element is currently visible. An
+ * undefined `value` removes it.
+ */
 export function besideFills(
   draft: Draft,
   { fills, cleared }: Fills,
@@ -49,7 +52,7 @@ export function besideFills(
 
 function isInCrate(record: Record, { fills, cleared }: Fills, isThere: boolean): boolean {
   const own = record.siblings.filter(({ dot }) => !covered(cleared, dot));
-  // Then only a crate can show it.
+  // Without a sibling of its own, a visible element must come from a chunk.
   if (own.length === 0) return isThere;
   const hasSeenAll = fills.every((dot) => covered(record.vv, dot));
   return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);

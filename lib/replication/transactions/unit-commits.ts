@@ -1,6 +1,6 @@
 /**
- * What units of a ring have decided, on its way: into the storage of this node, and to all owners
- * of the keys. Readers wait until W nodes hold what they are shown.
+ * Commits ring transactions to local storage and replicates them to all owners of their keys.
+ * Readers wait until W nodes hold the data that they return.
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
@@ -26,15 +26,15 @@ import { late } from './unit-deadline.ts';
 import { UnitDelivery } from './unit-delivery.ts';
 import type { Outcome } from './unit-run.ts';
 
-/** One unit until its client is answered. */
+/** The state of one transaction from its arrival to its reply. */
 export interface Life {
-  /** When it came, by the monotonic clock. */
+  /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
-  /** Settles when the time is over: what has not been sent by then never will be. */
+  /** Resolves on timeout. Writes that have not been sent by then are never sent. */
   readonly isOver: Deferred<void>;
   delivery: { readonly uncertainty: RedisError } | undefined;
   readonly recipient: Recipient | undefined;
-  /** What it has taken for its client. */
+  /** The elements that the transaction popped for its client. */
   parcel?: Parcel | undefined;
 }
 
@@ -49,25 +49,25 @@ interface CommitTerms {
   readonly life: Life;
 }
 
-/** A write that the unit was shown and that W nodes may not hold yet. */
+/** A record that the transaction read and that may not have reached W nodes yet. */
 interface Unheld {
   readonly draft: Draft;
-  /** Its record. */
+  /** The encoded record. */
   readonly bytes: Buffer;
 }
 
-/** W nodes cannot hold the unit until a node that has just been let in has come up. */
+/** Thrown when W cannot be reached until a newly joined node is up. */
 export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
 
-const overtaken = 'UNCERTAIN this node stood still: later writes may have overtaken this one';
+const overtaken = 'UNCERTAIN this node stalled; the write may have been applied after later writes';
 
 export class UnitCommits {
   readonly #parts: CommitParts;
   readonly #waits: RingWaits;
   readonly #parcels: Pick<Parcels, 'pack'>;
-  /** What was written to elements last, by the id of their key, while it is under way. */
+  /** The latest in-flight replication of element writes, by the id of their collection. */
   readonly #deliveries = new Map<string, Deferred<void>>();
-  /** The delivery that later units of this turn may join. */
+  /** The unsent replication batch, which later transactions in this tick may join. */
   #unsent: UnitDelivery | undefined;
 
   constructor(parts: CommitParts, parcels: Pick<Parcels, 'pack'>) {
@@ -76,7 +76,7 @@ export class UnitCommits {
     this.#parcels = parcels;
   }
 
-  /** Runs a turn in which units decide and commit; what they have written is sent by its end. */
+  /** Runs a callback that executes and commits transactions, then sends their writes. */
   inTurn<T>(turn: () => T): T {
     try {
       return turn();
@@ -85,17 +85,23 @@ export class UnitCommits {
     }
   }
 
-  /** Call it before any other message about records, which must not overtake the units before. */
+  /**
+   * Sends the open batch. Must precede any other record message, so that none overtakes earlier
+   * transactions.
+   */
   #send(): void {
     const unsent = this.#unsent;
     this.#unsent = undefined;
     unsent?.start();
   }
 
-  /** Call it inside `inTurn`. Settles once no reader is shown less than the client. */
+  /**
+   * Must be called inside `batch`. Resolves once no later read can return older data than this
+   * transaction saw.
+   */
   commit(outcome: Outcome, terms: CommitTerms): Later<void> {
     const { changed, drafts, flushes } = outcome;
-    // In bytes of their own: what is stored now may take the place of the rows that were read.
+    // Copy the records now, because the commit may reuse the memory of the rows that were read.
     const unheld = drafts
       .filter(({ showsUnheld }) => showsUnheld)
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
@@ -113,14 +119,16 @@ export class UnitCommits {
     return Promise.all([held, ...flushed, ...spread]).then(nothing);
   }
 
-  /** A standstill may fall into a decision, or between that and its messages. */
+  /**
+   * Fails if this node stalled, which can happen during execution or before the writes are sent.
+   */
   #unlessOvertaken(done: Later<void>, { sinceMs }: Life): Later<void> {
     return after(done, () => {
       if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(overtaken);
     });
   }
 
-  /** Goes ahead of what the unit has written since, to every member. */
+  /** Sends the transaction's flushes to all members, ahead of the writes that followed them. */
   #flush(flushes: Outcome['flushes'], life: Life): readonly Later<void>[] {
     if (flushes.size === 0) return [];
     this.#send();
@@ -131,7 +139,7 @@ export class UnitCommits {
     });
   }
 
-  /** Call it while nothing has happened yet. */
+  /** Throws if W is unreachable. Must be called before anything is written or sent. */
   #refuseUnlessPossible(changed: Outcome['changed'], needs: UnitNeeds): void {
     const { ring, counts } = this.#parts;
     let checkedSlot = -1;
@@ -162,7 +170,9 @@ export class UnitCommits {
     return ring.layouts.length === 1 && owners.includes(ring.self);
   }
 
-  /** Sends a record that the unit has read to its owners; settles once W nodes hold it. */
+  /**
+   * Writes a record that the transaction read back to its owners. Resolves once W nodes hold it.
+   */
   #spread(read: Unheld): Later<unknown> {
     const { ring, replica, settings, undelivered } = this.#parts;
     const { draft, bytes } = read;
@@ -179,7 +189,7 @@ export class UnitCommits {
     return delivery.outcome;
   }
 
-  /** Here, and on its way to all other owners. */
+  /** Commits the changes locally and replicates them to the other owners. */
   #store(first: Draft, { changed, flushes, taken }: Outcome, terms: CommitTerms): Later<void> {
     const { loan, needs, life } = terms;
     const { ring, replica } = this.#parts;
@@ -210,14 +220,17 @@ export class UnitCommits {
     return delivery.outcome;
   }
 
-  /** What has waited for others that long, another node does not hand on to its client. */
+  /**
+   * True if a forwarded pop has exceeded the request timeout. The forwarding node would discard the
+   * reply.
+   */
   #comesTooLate({ recipient, sinceMs }: Life): boolean {
     const { settings, system } = this.#parts;
     if (recipient?.isElsewhere !== true) return false;
     return system.clock.monotonicMs() - sinceMs > settings().timeoutMs;
   }
 
-  /** Readers of a collection wait until what they have seen is held by W nodes. */
+  /** Tracks the replication, so that readers of these keys wait until W nodes hold the changes. */
   #note(changed: Outcome['changed'], outcome: Deferred<void>): void {
     if (changed.length > 1) {
       const keys = new Set(changed.map(({ place }) => keyIdOf(place)));
@@ -245,13 +258,13 @@ export class UnitCommits {
   }
 
   /**
-   * While the owners change, or where the keys have different ones: record by record. What it has
-   * taken is kept by this node alone, in its storage too.
+   * Replicates record by record, during a layout change or when the keys have different owners. Any
+   * pop is then tracked and persisted on this node only.
    */
   #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): Later<void> {
     const { ring, replica } = this.#parts;
     const { life } = terms;
-    // New owners may not be up yet.
+    // Allow hints during a layout change, because the new owners may not be up yet.
     const isStrict = ring.layouts.length === 1 && !mayBeHinted(this.#parts, changed, terms.needs);
     const needs = { w, examine: false, ownShare: ring.self, isStrict };
     this.#send();

@@ -1,28 +1,31 @@
-/** The time that a unit of work over a ring has. */
+/** The deadline of a ring transaction, which is extended as the transaction makes progress. */
 import { RedisError } from '../../base/errors.ts';
 import { type Later, outcomeOf } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { DelayLine, Waiting } from '../coordinator/common/delay-line.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
 
-/** How long a record may take to be had or stored, where a unit turns out to need many. */
+/** Extra time per record for transactions that load or store many records. */
 const recordMs = 1;
-/** A timer of its own is not worth it for fewer. */
+/** Below this count, the extension is not worth a dedicated timer. */
 const manyRecords = 100;
 
 /**
- * For how many times `request-timeout-ms` units may have their turn before one that waits for the
- * same keys. The node that has sent it waits for four.
+ * A queued transaction's deadline is extended for up to this multiple of `request-timeout-ms`. A
+ * forwarding node waits for four times the timeout.
  */
 const queueRounds = 2;
-/** The same for a key whose elements are being read from the disk: millions take seconds. */
+/**
+ * The same limit while a collection is loaded from disk, which takes seconds for millions of
+ * elements.
+ */
 const loadRounds = 2.5;
 
-/** A unit, as its deadline sees it. */
+/** The part of a transaction that its deadline uses. */
 export interface Timed {
-  /** When it came, by the monotonic clock. */
+  /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
-  /** Whether it waits for elements that are being read. */
+  /** True if the transaction is waiting for a collection to load. */
   isLoading(): boolean;
   timeOut(): void;
 }
@@ -53,7 +56,7 @@ export class UnitDeadline implements Timer, Waiting {
     this.#timer.cancel();
   }
 
-  /** Begins anew: a decision on thousands of records may have taken all the time there was. */
+  /** Restarts the timeout, since executing against thousands of records may have used it up. */
   renew(recordCount: number): void {
     const { deadline, settings, system } = this.#parts;
     this.cancel();
@@ -63,12 +66,18 @@ export class UnitDeadline implements Timer, Waiting {
         : system.timers.after(settings().timeoutMs + recordCount * recordMs, () => this.waited());
   }
 
-  /** Begins anew because others have had their turn, unless it has waited for long. */
+  /**
+   * Restarts the timeout when the queue advances, unless the transaction has already waited too
+   * long.
+   */
   advance(): void {
     if (this.#isWithin(queueRounds)) this.renew(0);
   }
 
-  /** Begins anew once these answers are here: they take their own time, and so do many keys. */
+  /**
+   * Suspends the timeout until `steps` settles, then restarts it with extra time for `keyCount`
+   * keys.
+   */
   awaits(answers: Later<void>, keyCount: number): void {
     this.cancel();
     const goOn = (): void => this.renew(keyCount);
@@ -86,7 +95,7 @@ export class UnitDeadline implements Timer, Waiting {
   }
 }
 
-/** It has not happened. */
+/** Returns the error for a transaction that timed out before it wrote anything. */
 export function late(): RedisError {
-  return new RedisError('CLUSTERDOWN the keys could not be had together in time');
+  return new RedisError('CLUSTERDOWN timed out locking or reading the keys; nothing was written');
 }

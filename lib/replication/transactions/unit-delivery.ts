@@ -1,14 +1,14 @@
 /**
- * What units of work have written, on its way to the owners of their keys: one message to each,
- * which stores all of it or nothing. W counts nodes that hold all of it. An owner that is away or
- * refuses gets the records as hints.
+ * Replicates transactions to the owners of their keys. Each owner gets one message and stores it
+ * atomically, so W counts nodes that hold the whole transaction. Hints are stored for an owner that
+ * is down or rejects the message.
  *
- * Units that are decided in one turn share a delivery, and a record that several of them have
- * written travels once.
+ * Transactions executed in the same tick share a message, in which a record written by several of
+ * them appears once.
  *
- * A `Replication` for each record takes over, and knows which owners have it already, if the owners
- * change meanwhile, or if too few are there and other nodes can stand in (sloppy quorum). Those get
- * their hints only once this node holds the whole unit.
+ * If the layout changes, or if too few owners are up and fallbacks are allowed (sloppy quorum),
+ * each record falls back to its own `Replication`, keeping the acknowledgements received so far.
+ * Fallbacks get their hints only after this node has committed the whole transaction.
  */
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
@@ -34,46 +34,52 @@ interface DeliveryParts extends ReplicationParts {
 
 export interface DeliveryPlan {
   readonly loan: number;
-  /** This node included. */
+  /** All owners, including this node. */
   readonly owners: readonly number[];
-  /** If there are fewer owners, all of them are needed. */
+  /** The write quorum. If there are fewer owners, all must acknowledge. */
   readonly w: number;
 }
 
-/** What one unit sends. */
+/** One transaction's contribution to a replication batch. */
 export interface Share {
   readonly records: readonly UnitRecord[];
-  /** What it has taken for its client, if that is all that it has done. */
+  /** The popped elements, if the transaction did nothing but pop. */
   readonly parcel: NumberedTaken | undefined;
-  /** Whether hints for it count toward W. */
+  /** True if hints for this transaction may count toward W. */
   mayBeHinted(): boolean;
 }
 
-/** Units share a delivery up to so many bytes of keys, records and parcels. */
+/** Maximum total size of the keys, records and pops of transactions that share a message. */
 const sharedBytesMax = 64 * 1024;
 
-/** Told of this node's own commit of each unit: with all of them it is one of the W. */
+/**
+ * Replicates one batch. This node counts toward W once every transaction in it has committed
+ * locally.
+ */
 export class UnitDelivery implements Waiter {
-  /** Settles once W nodes hold the unit; fails with `-UNCERTAIN`, because something was sent. */
+  /**
+   * Resolves once W nodes hold the batch. Rejects with `-UNCERTAIN`, because the writes have been
+   * sent.
+   */
   readonly outcome = new Deferred<void>();
   readonly #parts: DeliveryParts;
   readonly #plan: DeliveryPlan;
-  /** The version of the layout whose owners it goes to. */
+  /** The layout version that determined the owners. */
   readonly #version: number;
   readonly #startedAtMs: number;
-  /** Owners that have all of it. */
+  /** Owners that have acknowledged the whole batch. */
   readonly #holders: number[] = [];
-  /** By the id of their place, in the order of their last writes. */
+  /** Records by id, ordered by their last write. */
   readonly #records = new Map<string, UnitRecord>();
   readonly #parcels: NumberedTaken[] = [];
   #bytes = 0;
   readonly #shares: Share[] = [];
-  /** Units whose commit at this node is not over, and one more until the start. */
+  /** Number of pending local commits, plus one until `start` is called. */
   #ownLeft = 1;
   #hasOwnFailed = false;
-  /** Owners that may still answer. */
+  /** Number of owners that may still respond. */
   #open = 1;
-  /** What has taken over, record by record. */
+  /** The per-record replications, after falling back to them. */
   #apart: readonly Replication[] | undefined;
 
   constructor(parts: DeliveryParts, plan: DeliveryPlan) {
@@ -83,7 +89,7 @@ export class UnitDelivery implements Waiter {
     this.#startedAtMs = parts.system.clock.monotonicMs();
   }
 
-  /** Whether a unit with this plan may be added. */
+  /** True if a transaction with this plan can join the batch. */
   takes({ loan, owners, w }: DeliveryPlan, share: Share): boolean {
     const own = this.#plan;
     const goesAlike = loan === own.loan && w === own.w && isSameSet(owners, own.owners);
@@ -92,7 +98,7 @@ export class UnitDelivery implements Waiter {
     return goesAlike && this.#bytes + bytesOf(share) <= sharedBytesMax;
   }
 
-  /** Adds a unit, before the start. */
+  /** Adds a transaction. Must be called before `start`. */
   add(share: Share): void {
     this.#shares.push(share);
     this.#ownLeft += 1;
@@ -147,7 +153,7 @@ export class UnitDelivery implements Waiter {
     else this.#heldBy(this.#parts.ring.self);
   }
 
-  /** What is known so far, for a client that can't be told more. */
+  /** An UNCERTAIN error that reports the acknowledgements received so far. */
   get uncertainty(): RedisError {
     return this.#apart?.[0]?.uncertainty ?? uncertain(this.#holders.length, this.#needed());
   }
@@ -165,7 +171,9 @@ export class UnitDelivery implements Waiter {
     else this.#goApart();
   }
 
-  /** An owner that goes by a newer layout takes the records once this node does too. */
+  /**
+   * Handles a failed request. If the owner has a newer layout, resends after adopting that layout.
+   */
   #refused(owner: number, error: unknown): void {
     if (isStale(error) && this.outcome.pending) {
       const goOn = (): void => this.#goApart();
@@ -235,7 +243,7 @@ function bytesOf({ records, parcel }: Share): number {
   return bytes;
 }
 
-/** What an owner would hold after both. */
+/** Merges two writes to the same record, as an owner would. */
 function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
   return { head, record: encodeRecord(merge(decodeRecord(earlier.record), decodeRecord(record))) };
 }

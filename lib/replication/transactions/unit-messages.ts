@@ -1,11 +1,11 @@
 /**
- * What nodes tell each other about units of work.
+ * Wire format of the lease and commit messages.
  *
- *   lend       loan u48 | one storage key with its length before it, for each key
- *   (answer)   milliseconds that the keys had to be waited for, varint
- *   giveBack   loan u48
- *   renew      loan u48
- *   commit     loan u48 (0: none) | records as in `replicateAll` (replicate-messages.ts)
+ *   acquireLease   lease id u48 | a length-prefixed storage key for each key
+ *                  -> varint milliseconds spent waiting for the keys
+ *   releaseLease   lease id u48
+ *   renewLease     lease id u48
+ *   commit         lease id u48 (0: none) | records as in `replicateAll` (replicate-messages.ts)
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -27,7 +27,7 @@ export function encodeLend(loan: number, places: readonly Place[]): Buffer {
 }
 
 export function decodeLend(body: Buffer): { readonly loan: number; readonly places: Place[] } {
-  const reader = new ByteReader('a request to lend keys', body);
+  const reader = new ByteReader('a lease request', body);
   const loan = reader.u48();
   const places: Place[] = [];
   while (!reader.isAtEnd) places.push(readPlace(reader));
@@ -39,7 +39,7 @@ export function encodeWaited(waitedMs: number): Buffer {
 }
 
 export function decodeWaited(body: Buffer): number {
-  return new ByteReader('an answer about lent keys', body).varint();
+  return new ByteReader('a lease response', body).varint();
 }
 
 export function encodeLoan(loan: number): Buffer {
@@ -47,10 +47,10 @@ export function encodeLoan(loan: number): Buffer {
 }
 
 export function decodeLoan(body: Buffer): number {
-  return new ByteReader('a loan', body).u48();
+  return new ByteReader('a lease id', body).u48();
 }
 
-/** A record of a unit in its stored form, under the head that a single write would have. */
+/** An encoded record of a transaction, with the same message header as a single write. */
 export interface UnitRecord {
   readonly head: Head;
   readonly record: Buffer;
@@ -62,7 +62,7 @@ export function encodeCommit(loan: number, records: Iterable<UnitRecord>): Buffe
   return writer.done();
 }
 
-/** The records are views of `body`. `goesOn`: called with each. */
+/** The records are views into `body`. Calls `heartbeat` for each. */
 export function decodeCommit(
   body: Buffer,
   goesOn?: () => void,
@@ -70,6 +70,6 @@ export function decodeCommit(
   readonly loan: number;
   readonly records: readonly ReplicateRequest[];
 } {
-  const reader = new ByteReader('a commit', body);
+  const reader = new ByteReader('a commit request', body);
   return { loan: reader.u48(), records: readReplicateAll(reader, goesOn) };
 }

@@ -1,6 +1,7 @@
 /**
- * At which node a unit of work runs: at the first owner of its keys if that is one node, so that it
- * costs what an INCR costs, else at a node that owns them all and borrows them (`loans.ts`).
+ * Chooses the node on which a transaction runs. If all keys have the same coordinator, it runs
+ * there and costs no more than an INCR. Otherwise it runs on a node that owns all the keys and
+ * leases them (`loans.ts`).
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -15,7 +16,7 @@ interface RouteParts {
   readonly ring: RingView;
 }
 
-/** See `Units.nodeFor`. */
+/** Implements `TransactionManager.nodeFor` for a ring. */
 export function nodeForUnit(
   parts: RouteParts,
   db: number,
@@ -32,7 +33,7 @@ export function nodeForUnit(
   return node === ring.self ? 'here' : { peer: ring.idOf(node) };
 }
 
-/** The member that all these keys are decided at, if that is one. */
+/** Returns the coordinator of these keys if they all have the same one. */
 function firstOwnerOfAll(parts: RouteParts, places: readonly Place[]): number | undefined {
   let shared: number | undefined;
   for (const place of places) {
@@ -44,9 +45,9 @@ function firstOwnerOfAll(parts: RouteParts, places: readonly Place[]): number | 
 }
 
 /**
- * A member that owns all the keys. Units that use the keys of one queue meet at one node, the first
- * owner of what their names begin with: else each waits for keys that the other nodes have
- * borrowed. One that has handed over, because it stops, is the last choice.
+ * Returns a member that owns all the keys, preferring the coordinator of their common prefix.
+ * Transactions on the keys of one queue then run on one node instead of competing for leases. A
+ * member that has stepped down for shutdown is the last choice.
  */
 function ownerOfAll(
   parts: RouteParts,
@@ -65,7 +66,7 @@ function ownerOfAll(
   return owners.find((member) => member === meeting) ?? owners[0];
 }
 
-/** Whether a member, up or not, owns all of these keys. */
+/** True if some member, up or down, owns all of these keys. */
 export function haveCommonOwner({ ring, locator }: RouteParts, keys: readonly Key[]): boolean {
   const slots = keys.map(({ db, key }) => locator.locate(db, key).slot);
   const members = [ring.self, ...ring.others];

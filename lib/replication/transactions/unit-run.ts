@@ -1,6 +1,6 @@
 /**
- * Runs the body of a unit until it has all that it needs: load, run in one turn, commit; where
- * something was missing, from the start. Nothing is held while it waits.
+ * Drives a transaction: loads its keys, runs its body in a single tick and commits. If the body
+ * needs data that is not loaded, it is rerun from the start. No locks are held between attempts.
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, isLater, type Later, shaped } from '../../base/later.ts';
@@ -14,32 +14,41 @@ import { Steps } from './steps.ts';
 import { NotHere, notHere, type Unit } from './unit.ts';
 import type { UnitView } from './unit-view.ts';
 
-/** Where a unit runs: on the data of one node alone, or over a ring. */
+/** A single-node or ring backend that can also load and commit records. */
 export interface UnitGround extends Ground {
-  /** Any key that can be had at once. Left out: units have to wait for theirs. */
+  /**
+   * Opens any key that is available synchronously. Undefined if transactions must wait for their
+   * keys.
+   */
   readonly openNow?: OpenDraft | undefined;
   /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
   usesSummaries?: boolean;
-  /** Takes over a void run, whose changes it reverts before this turn is over. */
+  /** Retains the changes of a speculative run, and reverts them before the end of the tick. */
   readonly keepVoid?: (view: UnitView) => void;
-  /** Runs `turn` once these keys are in memory; `open` may be asked for any key. */
+  /** Calls `execute` once these keys are in memory. `open` may be called for any key. */
   together<T>(places: readonly Place[], turn: (open: OpenDraft) => T): Later<T>;
-  /** False: the key cannot be loaded here, which matters only if the unit really needs it. */
+  /**
+   * False if the key cannot be loaded on this node. That is an error only if the transaction really
+   * needs it.
+   */
   readonly mayLoad?: (place: Place) => boolean;
-  /** The unit begins anew after these answers, with so many keys: that takes its own time. */
+  /**
+   * Reports that the transaction will rerun with `keyCount` keys after `steps` settles, so that its
+   * deadline can be extended.
+   */
   readonly awaits?: (answers: Later<void>, keyCount: number) => void;
-  /** Stores what the unit has done, in the turn of the decision. */
+  /** Commits the transaction. Called in the tick in which it executed. */
   commit(outcome: Outcome): Later<void>;
 }
 
-/** What a unit has done, and what it was based on. */
+/** The write set and read set of an executed transaction. */
 export interface Outcome {
   readonly changed: readonly Draft[];
   readonly drafts: readonly Draft[];
   readonly flushes: ReadonlyMap<number, Stamp>;
-  /** All that it has done is to take these out for its client. */
+  /** The popped elements, if the transaction did nothing but pop. */
   readonly taken: readonly Taken[];
-  /** See `Unit.mustComeFirst`. */
+  /** See `Transaction.failOnStall`. */
   readonly comesFirst: boolean;
 }
 
@@ -50,12 +59,12 @@ const readOnly = {
   comesFirst: false,
 } as const;
 
-/** Keys of one unit. */
+/** Maximum number of keys in one transaction. */
 const keysMax = 1_000_000;
 /** With summaries each element lookup can cost a rerun. After this many, load the collections. */
 const summaryRerunsMax = 8;
 
-/** The result of one run: the answer, or what must be waited for. */
+/** The result of one attempt: the reply, or the load to wait for before the next attempt. */
 type Turn<T> = { readonly value: Later<T> } | { readonly lacks: Later<void> };
 
 export class UnitRun<T> {
@@ -87,7 +96,7 @@ export class UnitRun<T> {
     return 'value' in turn ? turn.value : after(turn.lacks, () => this.start());
   }
 
-  /** The keys that the unit is known to need, as far as they are there. */
+  /** Opens those of the transaction's known keys that are in memory. */
   #openAll(open: OpenDraft): Draft[] {
     const drafts = new Array<Draft>(this.#places.length);
     let count = 0;
@@ -119,7 +128,7 @@ export class UnitRun<T> {
       if (!isReader && !unit.awaitsCommit) return { value: shaped(done, () => value) };
       return { value: this.#answerBehind(done, isReader, unit, value) };
     } catch (error) {
-      // Whatever a void run ends with may come of an answer that was wrong.
+      // Ignore errors from a speculative run, since they may result from guessed values.
       const isVoid = error instanceof NotHere || unit.isVoid;
       if (isVoid && this.#ground.keepVoid !== undefined) this.#ground.keepVoid(view);
       else view.revert(0);
@@ -129,7 +138,9 @@ export class UnitRun<T> {
     }
   }
 
-  /** An error tells what was read, so it waits for the same commits as an answer. */
+  /**
+   * An error reveals the data that was read, so it waits for the same commits as a normal reply.
+   */
   #refused(drafts: Outcome['drafts'], error: unknown): Later<T> {
     const done = this.#ground.commit({ ...readOnly, drafts });
     const refuse = (): T => {
@@ -156,18 +167,18 @@ export class UnitRun<T> {
     const { missing, drafts, needsFullCollections } = view;
     if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));
-    // A load may push out keys that were there: from the second on, those are loaded with it.
+    // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const wanted = this.#reruns > 0 ? [...missing, ...drafts.map(({ place }) => place)] : missing;
     this.#reruns += 1;
     if (needsFullCollections || this.#reruns > summaryRerunsMax) this.#ground.usesSummaries = false;
-    // All but the first are guesses.
+    // Only the first missing key is certainly needed. The others were found speculatively.
     for (const place of wanted) {
       const isSure = place === missing[0];
       if (isSure || this.#ground.mayLoad?.(place) !== false) places.set(place.id, place);
     }
     this.#places = [...places.values()];
     if (places.size > keysMax) {
-      throw new RedisError(`ERR a transaction or script may use ${keysMax} keys at a time`);
+      throw new RedisError(`ERR a transaction or script may use at most ${keysMax} keys`);
     }
     const answers = this.#steps.settled();
     this.#ground.awaits?.(answers, places.size);
@@ -175,7 +186,7 @@ export class UnitRun<T> {
   }
 }
 
-/** Up to so many are compared with each other, which needs no text of their keys. */
+/** Up to this many keys are checked for duplicates pairwise, which avoids building string ids. */
 const fewPlaces = 8;
 
 function hasOwnHash({ memoryHash }: Place, at: number, places: readonly Place[]): boolean {

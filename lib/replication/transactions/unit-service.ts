@@ -1,4 +1,4 @@
-/** What this node does for units of work that run at other members: it lends keys, and stores. */
+/** Serves transactions that run on other members: grants key leases and stores their commits. */
 import { copied, emptyBytes, own } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
@@ -28,16 +28,18 @@ interface ServiceParts extends AskingParts {
   readonly underWay: UnderWay;
 }
 
-/** How often the call of a waiting client is repeated if it is lost, as with a broken link. */
+/** Number of times a lost wakeup message is resent, for example after a broken link. */
 const callsAgain = 3;
 const callAgainMs = 100;
 
 export interface UnitServicePorts extends LoanPorts {
-  /** The clients of this node that wait, and those of all nodes that wait for its keys. */
+  /**
+   * This node's blocked clients, and the clients of any node that are blocked on this node's keys.
+   */
   readonly waits: KeyWaits;
   readonly room: WaitingRoom;
   readonly parcels: Parcels;
-  /** Throws a RedisError if this node does not do that now, or not for that one. */
+  /** Throws a RedisError if this node does not currently accept such requests from that peer. */
   refuse(from: PeerId, service: Service): void;
 }
 
@@ -52,14 +54,15 @@ export class UnitService {
     this.#lender = new Lender(parts, ports);
   }
 
-  /** Answers from now on. */
+  /** Registers the message handlers. */
   start(): void {
     const { transport } = this.#parts;
     const { refuse } = this.#ports;
     transport.handle(unitKinds.lend, ({ from, body }) => {
       refuse(from, 'coordinate');
       const { loan, places } = decodeLend(body);
-      // To wait for that would hold up the keys that others have lent already.
+      // Reject instead of waiting for leadership, which would block the keys that other nodes have
+      // already leased.
       this.#refuseUnlessLending();
       this.#refuseFirstOwner(from, places);
       return this.#lend(from, loan, places);
@@ -69,7 +72,7 @@ export class UnitService {
       return emptyBytes;
     });
     transport.handle(unitKinds.renew, ({ from, body }) => {
-      // The next owner is about to lend them, and does not know of this loan.
+      // The next coordinator is about to grant leases and does not know about this one.
       if (!this.#parts.succession.isLending) throw new NotCoordinator();
       this.#lender.renew(from, decodeLoan(body));
       return emptyBytes;
@@ -87,19 +90,26 @@ export class UnitService {
     if (!succession.isLending || !ring.allCan('units')) throw new NotCoordinator();
   }
 
-  /** One that takes over waits for no loan that began since, and soon lends its keys itself. */
+  /**
+   * Rejects a request from the keys' new coordinator. It does not wait for leases started after it
+   * began acquiring leadership, and will soon grant its own.
+   */
   #refuseFirstOwner(from: PeerId, places: readonly Place[]): void {
     const { ring } = this.#parts;
     const borrower = ring.numberOf(from);
-    // Where no owner coordinates, as with all disks full, there is none, and each may read.
+    // If no owner coordinates, for example because all disks are full, any of them may take a lease
+    // to read.
     const decides = ({ slot }: Place): boolean => ring.coordinatorOf(slot) === borrower;
     if (borrower !== undefined && places.some(decides)) throw new NotCoordinator();
   }
 
-  /** The borrower reads here what has been decided, and is shown only what is committed. */
+  /**
+   * Grants a lease and waits for pending commits, because the holder's read sees only committed
+   * data.
+   */
   async #lend(to: PeerId, loan: number, places: readonly Place[]): Promise<Buffer> {
     const waitedMs = await this.#lender.lend(to, loan, places);
-    // Another node may decide on them by now.
+    // Leadership may have moved during the wait.
     this.#refuseUnlessLending();
     await this.#parts.replica.drafts.settled(places);
     return encodeWaited(waitedMs);
@@ -128,7 +138,7 @@ export class UnitService {
     this.#ports.room.clientsGone(`${member}:`);
   }
 
-  /** For clients that wait at other members. */
+  /** Registers the handlers for clients that are blocked on another member's keys. */
   #callClients(): void {
     const { transport, system, settings } = this.#parts;
     const { waits, room, refuse } = this.#ports;
@@ -165,7 +175,7 @@ export class UnitService {
     for (const request of records) {
       refuseStale(request, ring.version);
       if (!ring.isOwner(request.place.slot)) {
-        throw new RedisError('ERR this node is no owner of the key');
+        throw new RedisError('ERR this node does not own the key');
       }
     }
     for (const { place, flushStamp } of records) replica.hearFlush(place.db, flushStamp);
@@ -185,12 +195,15 @@ export class UnitService {
       decided();
       throw error;
     }
-    // It may fail before it is in force.
+    // The commit may fail before it is applied.
     if (isLater(stored)) stored.then(decided, decided);
     return after(stored, () => emptyBytes);
   }
 
-  /** The usual unit has written one value, which is stored as it came; undefined: not this one. */
+  /**
+   * Fast path that stores a single encoded record without merging. Returns undefined if it does not
+   * apply.
+   */
   #succeed(from: PeerId, records: readonly ReplicateRequest[]): Pending | undefined {
     const { replica } = this.#parts;
     const only = records.length === 1 ? records[0] : undefined;

@@ -1,10 +1,10 @@
 /**
- * The data as a unit of work sees them: what is stored, with the unit's own changes. It answers in
- * the turn in which it is asked, so the handlers of commands work on it as on any coordinator.
+ * A transaction's view of the data: the stored records, overlaid with its own changes. It
+ * implements `Coordinator` synchronously, so command handlers run on it unchanged.
  *
- * A key that is not in memory is noted in `missing`, and the run is void. It goes on for a while on
- * a guess of the key, to learn what else it is going to need: a script with a hundred keys then
- * runs twice, and not a hundred times.
+ * A key that is not in memory is added to `missing`, and the run becomes speculative. It continues
+ * with a guessed value to discover which other keys it needs, so a script with a hundred keys runs
+ * twice rather than a hundred times.
  */
 import { borrowedBytesMax, copied, sameBytes } from '../../base/bytes.ts';
 import type { Later } from '../../base/later.ts';
@@ -44,7 +44,7 @@ import { remedyFor, unseenCollection } from './reconciling.ts';
 import { type Crates, keyText, notHere, type Unit } from './unit.ts';
 import { WrittenBytes } from './written-bytes.ts';
 
-/** Keys that a void run may ask for, or as many as it is known to need. */
+/** A speculative run may miss this many keys, or as many as it is known to need if that is more. */
 const guessesMin = 10_000;
 
 interface Change {
@@ -52,18 +52,18 @@ interface Change {
   /** The record before this change; undefined for the stored one. */
   readonly before: Record | undefined;
   readonly record: Record;
-  /** Changes back what else has changed with it. */
+  /** Reverts the side effects of the change. */
   readonly undo: (() => void) | undefined;
-  /** It is part of taking these out. */
+  /** The pop to which this change belongs, if any. */
   readonly taken: Taken | undefined;
 }
 
-/** The draft of a change, if this is the change that has made its record. */
+/** Returns the staged record if this is the last change to it. */
 function draftIfLast({ draft, before, record }: Change): Draft | undefined {
   return draft.record === record && before !== record ? draft : undefined;
 }
 
-/** Up to so many keys are searched one by one; more get a Map. */
+/** Up to this many keys are searched linearly. More are indexed in a Map. */
 const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
 const sharedCopyBytesMin = 1024;
@@ -72,7 +72,7 @@ const noDrafts: readonly Draft[] = [];
 const noneTaken: readonly Taken[] = [];
 
 export class UnitView implements Coordinator, UnitChanges {
-  /** Keys whose rows have to be loaded before the unit can run. */
+  /** Keys that must be loaded before the transaction can run. */
   readonly missing: Place[] = [];
   /** The run was aborted because the summary of an evicted collection was not enough. */
   needsFullCollections = false;
@@ -80,17 +80,19 @@ export class UnitView implements Coordinator, UnitChanges {
   readonly #ground: Ground;
   readonly #openDraft: OpenDraft;
   readonly #unit: Pick<Unit, 'once'>;
-  /** Every key that the unit has opened. */
+  /** Every key that the transaction has opened. */
   drafts: Draft[];
-  /** The same by text, once there are many: most units have one. */
+  /**
+   * An index of the opened keys, built only when there are many. Most transactions have one key.
+   */
   #byText: Map<string, Draft> | undefined;
-  /** Opened last: commands on one key come in runs. */
+  /** The most recently opened key, cached because consecutive commands often use the same key. */
   #last: Draft | undefined;
-  /** The elements that the unit has opened. */
+  /** The elements that the transaction has opened. */
   #elements: Draft[] = [];
-  /** The same by the ids of their places, once there are many. */
+  /** An index of `#elements`, built only when there are many. */
   #elementsById: Map<string, Draft> | undefined;
-  /** Databases that the unit has emptied, each with the stamp of that. */
+  /** The flush timestamp of each database that the transaction has flushed. */
   flushes: ReadonlyMap<number, Stamp> = noFlushes;
   #missingMax: number;
   /** The changes in order, so that those of a failed command can be undone. */
@@ -100,7 +102,7 @@ export class UnitView implements Coordinator, UnitChanges {
   /** The latest copy of each key's value, shared by repeated reads. */
   #copies: Map<Draft, Buffer> | undefined;
 
-  /** `drafts`: the keys that it is known to need. */
+  /** `drafts` are the keys that the transaction is already known to need. */
   constructor(ground: Ground, open: OpenDraft, drafts: Draft[], unit: Pick<Unit, 'once'>) {
     this.#ground = ground;
     this.#openDraft = open;
@@ -109,17 +111,17 @@ export class UnitView implements Coordinator, UnitChanges {
     this.#unit = unit;
   }
 
-  /** What the answer of a unit that writes nothing depends on. */
+  /** All opened keys and elements, which form the read set of a read-only transaction. */
   get allDrafts(): readonly Draft[] {
     return this.#elements.length === 0 ? this.drafts : [...this.drafts, ...this.#elements];
   }
 
-  /** The keys that it has written, in the order of their last writes: that of their stamps. */
+  /** The written records, ordered by their last write, which is also timestamp order. */
   get changed(): readonly Draft[] {
     return this.#changes.length === 0 ? noDrafts : foundOf(this.#changes, draftIfLast);
   }
 
-  /** What it has taken out for its client; none if it has changed anything else. */
+  /** The popped elements. Empty if the transaction changed anything else. */
   get taken(): readonly Taken[] {
     const first = this.#changes[0]?.taken;
     if (first === undefined) return noneTaken;
@@ -142,7 +144,7 @@ export class UnitView implements Coordinator, UnitChanges {
     }
   }
 
-  /** The elements of a key. Throws if it holds something else. */
+  /** Opens a collection. Throws WRONGTYPE if the key holds another type. */
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
     return new KeyElements({ db, key, draft: this.#open(db, key) }, kind, this);
   }
@@ -262,7 +264,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
   }
 
-  /** Drops what the unit has written to these databases, too. */
+  /** Also discards the transaction's earlier writes to these databases. */
   flush(dbs: readonly number[]): void {
     const stamp = this.#ground.drawStamp(this.#unit, dbs, this.drafts);
     this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
@@ -272,7 +274,7 @@ export class UnitView implements Coordinator, UnitChanges {
     this.#elements = this.#elements.filter(({ place }) => !dbs.includes(place.db));
     this.#elementsById = undefined;
     const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.place.db);
-    // The unit may run again, and collections are shared with others.
+    // Undo in-memory changes, because collections are shared and the transaction may be rerun.
     for (const { undo } of this.#changes.filter(isDropped).reverse()) undo?.();
     this.#changes = this.#changes.filter((change) => !isDropped(change));
   }
@@ -331,13 +333,13 @@ export class UnitView implements Coordinator, UnitChanges {
     return draft;
   }
 
-  /** What the unit has opened of a key or an element. */
+  /** Returns the staged record of a key or element, if the transaction has opened it. */
   opened(place: Place): Draft | undefined {
     if (place.isElement) return this.#openedElement(place);
     return this.#find(place.db, place.key);
   }
 
-  /** The record of an element; if it is not in memory, the run is void. */
+  /** Opens an element's record. If it is not in memory, the run becomes speculative. */
   openElement(place: Place): Draft {
     const known = this.#openedElement(place);
     if (known !== undefined) return known;
@@ -370,7 +372,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return undefined;
   }
 
-  /** Deletes a key with all that was seen of its elements. */
+  /** Deletes a key and all its known elements. */
   endKey(db: number, key: Buffer): void {
     this.update(db, key, { kind: 'delete' });
   }
@@ -399,7 +401,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return draft ?? this.#ground.guess(place);
   }
 
-  /** `undo`: what else has to be changed back with the record. */
+  /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
   change(draft: Draft, record: Record, undo?: () => void): void {
     this.goesOn();
     const collection = draft.knownCollection;

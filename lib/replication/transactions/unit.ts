@@ -1,10 +1,11 @@
 /**
- * A unit of work: several commands that happen together (EXEC, a script, RENAME, ...). No reader
- * sees a part of it, and a crash leaves all of it or nothing.
+ * A transaction runs several commands atomically (EXEC, a script, RENAME, ...). No reader sees a
+ * partial result, and a crash preserves all of it or none.
  *
- * A unit decides in one turn. What it reads must be in memory by then: where something is not, the
- * run ends with `notHere`, its effects are dropped, what it lacks is loaded, and it runs again from
- * the start. So the body of a unit has no effect but through the `Unit` that it is given.
+ * A transaction executes in a single tick, so everything that it reads must be in memory. Otherwise
+ * the attempt aborts with `notLoaded`, its effects are discarded, the missing data is loaded and
+ * the body runs again. The body must therefore have no side effects except through the
+ * `Transaction` passed to it.
  */
 
 import { mapKey } from '../../base/bytes.ts';
@@ -17,97 +18,110 @@ import type { LookUp } from '../../storage/replica/look-up.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
 
-/** Thrown through a body whose answer needs something that has to be loaded first. */
+/** Aborts a transaction body that needs data that has not been loaded. */
 export class NotHere extends Error {}
-export const notHere: NotHere = new NotHere('a unit of work waits for what it lacks');
+export const notHere: NotHere = new NotHere('the transaction needs data that is not loaded yet');
 
 export interface Unit {
-  /** Answers in the turn; what is written through it is stored when the unit has decided. */
+  /** A synchronous coordinator. Writes made through it are staged until the transaction commits. */
   readonly coordinator: Coordinator;
-  /** The elements of a key, changed in the same way. Throws if it holds something else. */
+  /**
+   * Opens a collection for reading and staged writing. Throws WRONGTYPE if the key holds another
+   * type.
+   */
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements;
-  /** The elements that a key has, whatever their kind; undefined: it holds a string, or nothing. */
+  /** Opens a collection of any type. Returns undefined if the key is missing or holds a string. */
   anyElements(db: number, key: Buffer): KeyElements | undefined;
-  /** Whether the unit has read or written the key. */
+  /** True if the transaction has read or written the key. */
   hasOpened(db: number, key: Buffer): boolean;
   /**
-   * Stores crates of a key (storage/records/fills.ts), numbered from `first`. They count once
-   * `KeyElements.fill` has named them, in this unit or a later one.
+   * Stores snapshot chunks for a key (storage/records/fills.ts), numbered from `first`. They take
+   * effect when `KeyElements.installSnapshot` is called, in this transaction or a later one.
    */
   store(db: number, key: Buffer, crates: Crates): void;
-  /** The unit is going to read all of these: what is not in memory is loaded together. */
+  /** Declares keys that the transaction will read, so that any missing ones are loaded together. */
   need(db: number, keys: readonly Buffer[]): void;
-  /** Makes a key agree with its elements, after two sides have changed them (reconciling.ts). */
+  /** Reconciles a key with its elements after concurrent changes (reconciling.ts). */
   revive(db: number, key: Buffer): void;
-  /** Wall clock, the same throughout the unit. */
+  /** The wall-clock time, which is constant throughout the transaction. */
   readonly nowMs: number;
   /**
-   * The answer of something that a unit cannot do in its turn. It is started once, however often
-   * the unit runs; others may see it before the rest. Bodies ask for the same in the same order.
+   * Returns the result of an operation that may be asynchronous. Such an operation is started only
+   * once across all attempts, and its effects may be visible before the commit. Every attempt must
+   * make the same calls in the same order.
    */
   once<T>(start: () => Later<T>): T;
   /**
-   * For what another run would not get again: what the unit may change outside, what chance and the
-   * clock give. The first, second, ... answer of a kind is that of an earlier run, as long as it
-   * `holds`.
+   * Caches a result that a rerun could not reproduce, such as a random number, a clock reading or
+   * external state that the transaction changes. The nth call of each `kind` returns the result of
+   * an earlier attempt as long as `isValid` accepts it.
    */
   keep<T>(kind: string, start: () => Later<T>, holds?: (kept: T) => boolean): T;
   /**
-   * The next of several commands begins. What it asks for has its own order: those before it may
-   * ask for more than in the run before.
+   * Marks the start of the next command. Each command numbers its steps separately, because earlier
+   * commands may take more steps than in the previous attempt.
    */
   nextCommand(): void;
   /**
-   * The steps from here on belong to this command of a script, which may have taken another branch
-   * in the run before. The unit keeps the words.
+   * Attributes subsequent steps to this script command, since the previous attempt may have taken
+   * another branch. The transaction retains the arguments.
    */
   asksFor(request: readonly Buffer[]): void;
   /**
-   * To be called with each step of a long loop: the other members hear that this node is there.
-   * `steps`: how many this one stands for.
+   * Must be called on each iteration of a long loop, so that peers do not consider this node dead.
+   * `steps` is the number of iterations that the call represents.
    */
   goesOn(steps?: number): void;
-  /** The run is void, and goes on only to learn which keys it needs. */
+  /** True if this run will be discarded, and continues only to discover the keys that it needs. */
   readonly isVoid: boolean;
-  /** The step under way has run before, and has been counted. */
+  /** True if an earlier attempt already ran and counted the current step. */
   readonly isRepeating: boolean;
-  /** An earlier run has asked for something else than the one before it. */
+  /** True if an attempt issued a different command than the previous attempt. */
   readonly hasStrayed: boolean;
-  /** For MONITOR and the log: called at the end of this run, however it ends, unless it is void. */
+  /**
+   * Defers `report` to the end of this run, even a failed one, unless the run is speculative. Used
+   * for MONITOR and logging.
+   */
   unlessVoid(report: () => void): void;
-  /** Forgets what has been written since `mark` was taken: a command that fails leaves nothing. */
+  /**
+   * Returns a savepoint. `revert` discards the writes made since, so that a failed command has no
+   * effect.
+   */
   mark(): number;
   revert(mark: number): void;
   /**
-   * If `run` throws, nothing is left of it: no write, and nothing that waits for the commit. If it
-   * has emptied a database, the whole unit fails for that.
+   * Calls `run`, and discards its writes and commit callbacks if it throws. If it had flushed a
+   * database, the whole transaction fails.
    */
   attempt<T>(run: () => T): T;
   /**
-   * What it writes is of no use behind later writes to its keys. So it ends with `-UNCERTAIN` if
-   * this node has stood still before the owners had it: another one may have decided meanwhile.
+   * Declares that the writes are invalid if applied after later writes to their keys. The
+   * transaction then fails with `-UNCERTAIN` if this node stalls before replication completes,
+   * since another node may have coordinated in the meantime.
    */
   mustComeFirst(): void;
-  /** Called when the unit is committed. */
+  /** Registers a callback to run after the commit. */
   onCommit(run: () => void): void;
 }
 
 /**
- * What a unit has taken, on its way to the client (replication/transactions/parcels.ts). One of the two methods is
- * called, once.
+ * Popped elements that have not reached the client yet (replication/transactions/parcels.ts).
+ * Exactly one of the two methods must be called, once.
  */
 export interface Parcel {
-  /** Names it to other nodes. */
+  /** Identifies the pop to other nodes. */
   readonly label: Buffer;
-  /** The answer has been written to the client, or is not wanted. */
+  /** Acknowledges the pop, because the reply was written to the client or is not wanted. */
   confirm(): void;
-  /** The client has stopped waiting for it. */
+  /** Puts the elements back, because the client has stopped waiting. */
   giveBack(): void;
 }
 
-/** The client of a unit. */
+/** The client that receives a transaction's popped elements. */
 export interface Recipient {
-  /** Another node asks for it, and hands on nothing that was taken if it hears of it late. */
+  /**
+   * True if the request was forwarded. The forwarding node discards a pop whose reply arrives late.
+   */
   readonly isElsewhere?: boolean;
   expects(parcel: Parcel): void;
 }
@@ -118,46 +132,51 @@ export interface Crates {
   readonly crates: readonly Buffer[];
 }
 
-/** A key of a database. */
 export interface Key {
   readonly db: number;
   readonly key: Buffer;
 }
 
-/** Stands for the same in Maps. */
+/** Returns a string that identifies a database and key in a Map. */
 export function keyText(db: number, key: Buffer): string {
   return hashable(`${db}:${mapKey(key)}`);
 }
 
-/** What is known of a unit before it runs. */
+/** Options declared before a transaction runs. */
 export interface UnitNeeds {
-  /** Loaded ahead; the unit may use others. */
+  /** Keys to preload. The transaction may also use others. */
   readonly keys: readonly Key[];
-  /** Answers to a read, and durable copies of what is written; default: the node's R and W. */
+  /** The read and write quorums. They default to the node's R and W. */
   readonly r?: number | undefined;
   readonly w?: number | undefined;
-  /** The unit uses only elements that it names: the others need not be in memory. */
+  /**
+   * Set if the transaction accesses elements only by name, so that whole collections need not be
+   * loaded.
+   */
   readonly looksUp?: LookUp | undefined;
-  /** Whether what a key holds makes no difference to the unit (stand-ins.ts). */
+  /** Returns true if the transaction does not depend on the key's current value (stand-ins.ts). */
   readonly ignores?: ((place: Place) => boolean) | undefined;
-  /** Gets what the unit takes. Left out: that stays taken, whatever becomes of the answer. */
+  /**
+   * Receives the transaction's pop. Without it, popped elements are not requeued if the reply is
+   * lost.
+   */
   readonly recipient?: Recipient | undefined;
 }
 
 export interface Units {
   /**
-   * The node at which these keys can be changed together; `several`: there is none. `target`: the
-   * one whose first owner need not ask others for it afterwards.
+   * Returns the node that can update these keys atomically, or `several` if there is none. The
+   * coordinator of `target` is preferred, so that it need not fetch that key from peers afterwards.
    */
   nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator;
-  /** Whether one node owns them all, and could if it were up. */
+  /** True if some node, up or down, owns all the keys. */
   haveCommonOwner(keys: readonly Key[]): boolean;
-  /** Whether this node can do it too, at the price of a message more. */
+  /** True if this node can also run the transaction, at the cost of an extra message. */
   mayRunHere(db: number, keys: readonly Buffer[]): boolean;
   /**
-   * Runs `body` as a unit at this node. Settles with what `body` returns once all that it has
-   * written is committed. `elsewhere` is called instead if the keys get other owners before the
-   * unit has begun; left out: it fails with `ceased`.
+   * Runs `body` as a transaction on this node, and resolves with its result once all its writes are
+   * committed. If the keys move to other owners before it starts, calls `reroute` instead, or fails
+   * with `NotCoordinator` if that is omitted.
    */
   run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T>;
 }

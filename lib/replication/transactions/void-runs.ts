@@ -1,8 +1,8 @@
 /**
- * Units that run one after another in one turn, and the first of them that lacks a key. Those
- * behind it cannot be right any more. They run all the same, on what the void runs have left, to
- * learn which keys they need once those before them have happened: twenty workers that each want
- * the next job of a queue name twenty jobs, and not the same one.
+ * Chains the speculative runs of a batch. Once one transaction misses a key, the later ones in that
+ * tick cannot produce valid results. They still run, on top of the speculative changes, to discover
+ * which keys they will need after their predecessors commit. Twenty workers that each want the next
+ * job in a queue thus request twenty different jobs.
  */
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
@@ -13,20 +13,23 @@ export class VoidRuns {
   readonly #open: OpenDraft;
   readonly #known: OpenDraft;
 
-  /** `open`: any key that is in memory; `known`: those of which a quorum has been read. */
+  /** `open` opens any key in memory. `known` opens only keys that were read from a quorum. */
   constructor(open: OpenDraft, known: OpenDraft) {
     this.#open = open;
     this.#known = known;
   }
 
-  /** What a unit may decide on. */
+  /**
+   * Opens a record for execution. After the first speculative run, every key is reported as
+   * missing.
+   */
   readonly open: OpenDraft = (place, flushedBy) => {
     if (this.#views.length === 0) return this.#known(place, flushedBy);
-    // Its key was opened before.
+    // The element's key was opened first, so this run is already speculative.
     return place.isElement ? this.guess(place) : undefined;
   };
 
-  /** See `Ground`. */
+  /** Returns a record as earlier speculative runs left it, or else the local copy. */
   readonly guess: OpenDraft = (place) => this.#left(place) ?? this.#open(place);
 
   #left(place: Place): Draft | undefined {
@@ -41,7 +44,7 @@ export class VoidRuns {
     this.#views.push(view);
   }
 
-  /** Call it in the same turn. */
+  /** Reverts all speculative changes. Must be called in the same tick. */
   revert(): void {
     for (const view of this.#views.reverse()) view.revert(0);
   }

@@ -1,12 +1,12 @@
 /**
- * What nodes tell each other of clients that wait for keys. `number` names a client's wait at its
+ * Wire format of the messages about blocked clients. `number` identifies the wait on the client's
  * node.
  *
- *   join    number varint | waits for so many ms, varint | key | its line, if it stands in one
- *   call    number varint | key
- *   leave   number varint | u8 1 if it has taken an element of the key | key
+ *   join    number varint | milliseconds waited so far, varint | key | queue name, if any
+ *   wake    number varint | key
+ *   leave   number varint | u8 1 if the client popped an element of the key | key
  *
- * The key is its storage key. It and the line have their lengths before them.
+ * The key is a storage key. Keys and queue names are length-prefixed.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -17,7 +17,7 @@ const usualBytes = 64;
 
 export interface Join {
   readonly number: number;
-  /** See `Ticket`. */
+  /** The name of the wait queue; see `WaitTicket`. */
   readonly line: string | undefined;
   readonly ageMs: number;
   readonly place: Place;
@@ -30,7 +30,7 @@ export function encodeJoin({ number, line, ageMs, place }: Join): Buffer {
 }
 
 export function decodeJoin(body: Buffer): Join {
-  const reader = new ByteReader('a client that waits', body);
+  const reader = new ByteReader('a blocked client registration', body);
   const number = reader.varint();
   const ageMs = reader.varint();
   const place = readPlace(reader);
@@ -43,7 +43,7 @@ export function encodeCall(number: number, { storageKey }: Place): Buffer {
 }
 
 export function decodeCall(body: Buffer): { readonly number: number; readonly place: Place } {
-  const reader = new ByteReader('a call of a client that waits', body);
+  const reader = new ByteReader('a blocked client wakeup', body);
   return { number: reader.varint(), place: readPlace(reader) };
 }
 
@@ -57,7 +57,7 @@ export function decodeLeave(body: Buffer): {
   readonly hasTaken: boolean;
   readonly place: Place;
 } {
-  const reader = new ByteReader('a client that waits no more', body);
+  const reader = new ByteReader('a blocked client cancellation', body);
   const number = reader.varint();
   const hasTaken = reader.byte() === 1;
   return { number, hasTaken, place: readPlace(reader) };

@@ -1,33 +1,35 @@
 /**
- * Clients that wait until a key has an element for them, at the first owner of the key, whatever
- * node they are connected to. They stand in lines: an element is for one client of each, and the
- * one that has waited longest is called. It tries again itself, so nothing is ever taken for one
- * that has gone. A call that comes to nothing because the client took its element elsewhere, or has
- * gone, is passed on to the next.
+ * The queues of blocked clients, kept on each key's coordinator for the clients of all nodes. A key
+ * can have several queues, and each new element wakes the longest-waiting client of each. The
+ * client then retries its own command, so nothing is popped for a client that has disconnected. If
+ * a woken client leaves or pops from another key, the wakeup passes to the next client.
  */
 export interface Ticket {
-  /** The same at every joining. */
+  /** Identifies the client's wait across re-registrations. */
   readonly id: string;
-  /** By the monotonic clock of this node. */
+  /** When the client started waiting, on this node's monotonic clock. */
   readonly sinceMs: number;
-  /** Left out: it takes nothing (XREAD), so it stands in a line of its own. */
+  /**
+   * The queue to join. Omitted for commands that consume nothing (XREAD), which get a private
+   * queue.
+   */
   readonly line?: string | undefined;
   readonly call: () => void;
 }
 
-/** The line of the consumers of a group. */
+/** Returns the name of the queue shared by a stream consumer group. */
 export function lineOfGroup(group: string): string {
   return `group ${group}`;
 }
 
 interface Waiting extends Ticket {
-  /** Decides among those that came at the same time. */
+  /** A sequence number that breaks ties between equal start times. */
   readonly number: number;
-  /** The `shortages` of its line when it was called; undefined: it has not been. */
+  /** The queue's `#shortages` when this client was woken, or undefined if it has not been woken. */
   calledAt: number | undefined;
 }
 
-/** The clients of one key. */
+/** The clients blocked on one key. */
 interface Crowd {
   readonly byId: Map<string, Waiting>;
   readonly lines: Map<string, Line>;
@@ -35,13 +37,13 @@ interface Crowd {
 
 export class WaitingRoom {
   readonly #soon: (run: () => void) => void;
-  /** By the id of the key. */
+  /** Blocked clients by key id. */
   readonly #crowds = new Map<string, Crowd>();
-  /** Elements that have come in this turn, by the id of their key. */
+  /** Number of elements added in this tick, by key id. */
   #grown = new Map<string, number>();
   #numbers = 0;
 
-  /** `soon`: when the present turn is over. */
+  /** `soon` schedules a callback for the end of the current tick. */
   constructor(soon: (run: () => void) => void) {
     this.#soon = soon;
   }
@@ -50,7 +52,7 @@ export class WaitingRoom {
     return this.#crowds.size === 0;
   }
 
-  /** Joins once more after it was called and has found nothing. */
+  /** Registers a client. Called again if the client was woken and found nothing. */
   join(key: string, ticket: Ticket): void {
     const { id, sinceMs, line: name, call } = ticket;
     const before = this.#crowds.get(key)?.byId.get(id);
@@ -66,7 +68,9 @@ export class WaitingRoom {
     if (isOwed) this.#soon(() => this.#lineOf(key, ticket)?.call(1));
   }
 
-  /** `hasTaken`: it was called, and has taken an element of this key. */
+  /**
+   * Unregisters a client. `hasPopped` is true if it was woken and popped an element of this key.
+   */
   leave(key: string, id: string, hasTaken: boolean): void {
     const gone = this.#crowds.get(key)?.byId.get(id);
     if (gone === undefined) return;
@@ -74,24 +78,29 @@ export class WaitingRoom {
     if (gone.calledAt !== undefined && !hasTaken) this.#lineOf(key, gone)?.call(1);
   }
 
-  /** All tickets whose ids begin like this are void. */
+  /** Unregisters all clients whose ids start with `prefix`. */
   clientsGone(prefix: string): void {
     for (const [key, { byId }] of this.#crowds) {
       const gone = [...byId.values()].filter(({ id }) => id.startsWith(prefix));
-      // Those that were called go last, so that their calls are passed on to clients that stay.
+      // Remove woken clients last, so that their wakeups pass to clients that remain.
       gone.sort((a, b) => Number(a.calledAt !== undefined) - Number(b.calledAt !== undefined));
       for (const { id } of gone) this.leave(key, id, false);
     }
   }
 
-  /** Elements have come to the key, or another change that waiting clients should see. */
+  /**
+   * Signals that elements were added to the key, or another change that blocked clients must see.
+   */
   grown(key: string, count = 1): void {
     if (!this.#crowds.has(key)) return;
     if (this.#grown.size === 0) this.#soon(() => this.#callAll());
     this.#grown.set(key, (this.#grown.get(key) ?? 0) + count);
   }
 
-  /** Any key may be gone. That ends the wait of consumers of a group, and of no other client. */
+  /**
+   * Handles a flush. Deleting a key unblocks only consumer group readers, so only their keys are
+   * signalled.
+   */
   flushed(): void {
     const ofGroups = nameOfLine({ id: '', line: lineOfGroup('') });
     for (const [key, { lines }] of this.#crowds) {
@@ -108,7 +117,7 @@ export class WaitingRoom {
     }
   }
 
-  /** The line in which it stands, or stood; undefined: that is empty. */
+  /** Returns the ticket's queue, or undefined if that queue is empty. */
   #lineOf(key: string, ticket: Ticket): Line | undefined {
     return this.#crowds.get(key)?.lines.get(nameOfLine(ticket));
   }
@@ -127,13 +136,13 @@ function nameOfLine({ line, id }: Pick<Ticket, 'id' | 'line'>): string {
   return line === undefined ? `alone ${id}` : `line ${line}`;
 }
 
-/** Thousands may stand in one, so nothing that it does looks at each of them. */
+/** A queue can hold thousands of clients, so no operation iterates over all of them. */
 class Line {
-  /** With those that were called. */
+  /** Number of clients, including woken ones. */
   length = 0;
-  /** Those that were not: the one that has waited longest comes first. */
+  /** Clients that have not been woken, longest-waiting first. */
   readonly #free: Waiting[] = [];
-  /** How often more elements came than there were clients to call. */
+  /** Number of times that more elements arrived than there were clients to wake. */
   #shortages = 0;
 
   add(waiting: Waiting): void {
@@ -146,7 +155,7 @@ class Line {
     if (waiting.calledAt === undefined) this.#free.splice(this.#placeOf(waiting), 1);
   }
 
-  /** There are so many elements for this line. */
+  /** Wakes up to `count` clients. */
   call(count: number): void {
     if (this.#free.length < count) this.#shortages += 1;
     const called = this.#free.splice(0, count);
@@ -154,12 +163,15 @@ class Line {
     for (const one of called) one.call();
   }
 
-  /** Whether elements came while this client looked, for which there was no other one to call. */
+  /**
+   * True if elements arrived while this client was retrying and no other client could be woken for
+   * them.
+   */
   owes({ calledAt }: Waiting): boolean {
     return calledAt !== undefined && calledAt < this.#shortages;
   }
 
-  /** How many of the free ones are ahead of it. */
+  /** Returns the client's position in `#free`, by binary search. */
   #placeOf({ sinceMs, number }: Waiting): number {
     let low = 0;
     let high = this.#free.length;

@@ -1,6 +1,6 @@
 /**
- * The memory of what a unit of work has written. It keeps every version of a value until it ends,
- * to be able to take changes back, and a few short commands can make gigabytes of them.
+ * Limits the memory used by a transaction's writes. A transaction retains every version of a value
+ * for rollback, so a few short commands could otherwise allocate gigabytes.
  */
 
 import { wireText } from '../../base/error-codes.ts';
@@ -10,13 +10,16 @@ import type { Record } from '../../model/causal/record.ts';
 const bytesMax = 1024 ** 3;
 const tooLarge = `ERR the transaction or script would write more than 1 GB, and ${wireText.rolledBack}`;
 
-/** It is not worth asking whether a shorter value shares its memory. */
+/** Shorter values are not worth checking for shared memory. */
 const sharedBytesMin = 256;
 
 export class WrittenBytes {
   #bytes = 0;
 
-  /** `before`: what the unit had written to the same key. Throws as `check` does. */
+  /**
+   * Counts a written record, then calls `check`. `before` is the transaction's previous write to
+   * the key.
+   */
   add(record: Record, before: Record | undefined): void {
     for (const { bytes } of record.siblings) {
       const mayShare = before !== undefined && bytes.length >= sharedBytesMin;
@@ -25,13 +28,16 @@ export class WrittenBytes {
     this.check();
   }
 
-  /** Throws from the change on that was too much, also if that was taken back. */
+  /** Throws once the limit has been exceeded, even if that write was later rolled back. */
   check(): void {
     if (this.#bytes > bytesMax) throw new RedisError(tooLarge, 'aborted');
   }
 }
 
-/** As after EXPIRE, or a change in place (patched-values.ts). */
+/**
+ * True if the value reuses a sibling's memory, as after EXPIRE or an in-place patch
+ * (patched-values.ts).
+ */
 function sharesMemory({ buffer, byteOffset }: Buffer, { siblings }: Record): boolean {
   return siblings.some(({ bytes }) => bytes.buffer === buffer && bytes.byteOffset === byteOffset);
 }

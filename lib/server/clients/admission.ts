@@ -1,6 +1,5 @@
 /**
- * Decides which new connections are refused, and with which error. The texts begin as those of
- * Redis.
+ * Admission control for new connections. The error messages start with the same text as in Redis.
  */
 import { isIP } from 'node:net';
 import type { Settings } from '../../commands/settings/settings.ts';
@@ -9,16 +8,16 @@ export const tooManyClients = 'ERR max number of clients reached';
 
 export const protectedMode =
   'DENIED Redis is running in protected mode because protected mode is enabled and no ' +
-  'password is set for the default user. In this mode connections are only accepted from ' +
-  'the loopback interface. To connect from other computers do one of these: 1) set a ' +
-  "password with requirepass; 2) send 'CONFIG SET protected-mode no' from the computer " +
-  'that the server runs on, after making sure that no stranger can reach it; 3) put ' +
-  "'protected-mode no' into the configuration file, or '--protected-mode no' on the " +
-  'command line, and restart.';
+  'password is set for the default user. In this mode connections are only accepted ' +
+  'from the loopback interface. To connect from other computers do one of these: 1) ' +
+  "set a password with requirepass; 2) send 'CONFIG SET protected-mode no' from the " +
+  'computer that the server runs on, after making sure that untrusted clients cannot ' +
+  "reach it; 3) put 'protected-mode no' into the configuration file, or " +
+  "'--protected-mode no' on the command line, and restart.";
 
 /**
- * The error for a new connection that is refused; undefined if it is accepted. `isTrusted`: it
- * comes from this machine, or has to give a password.
+ * Returns the error with which to reject a new connection, or undefined to accept it. `isTrusted`
+ * is true if the connection is local or must authenticate.
  */
 export function refusal(
   settings: Settings,
@@ -29,14 +28,14 @@ export function refusal(
   return isDenied(settings, isTrusted) ? protectedMode : undefined;
 }
 
-/** True if protected mode refuses the connection. See `refusal` for `isTrusted`. */
+/** True if protected mode rejects the connection. See `admissionError` for `isTrusted`. */
 export function isDenied(settings: Settings, isTrusted: boolean): boolean {
   return settings.number('protected-mode') === 1 && !isTrusted;
 }
 
 /**
- * Whether the address is in 127.0.0.0/8 or ::1, also in the form of a dual-stack socket. False if
- * it is unknown.
+ * True if the address is ::1 or in 127.0.0.0/8, including the IPv4-mapped form. False for an
+ * unknown address.
  */
 export function isLoopback(address: string): boolean {
   const plain = address.startsWith('::ffff:') ? address.slice('::ffff:'.length) : address;

@@ -48,7 +48,7 @@ function nested(depth: number): Reply {
 }
 
 describe('reply codec', () => {
-  it('gives every reply back as what it was', () => {
+  it('round-trips every reply type', () => {
     fc.assert(
       fc.property(reply, (given) => {
         const back = decodeReply(encodeReply(given));
@@ -58,12 +58,12 @@ describe('reply codec', () => {
     );
   });
 
-  it('gives bytes back that were text', () => {
+  it('decodes a string-backed Bulk to the same bytes', () => {
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
     expect(decodeReply(encodeReply([new Bulk(mapKey(bytes))]))).to.deep.equal([bytes]);
   });
 
-  it('refuses a reply that is cut short or has bytes behind its end', () => {
+  it('rejects a reply that is truncated or has trailing bytes', () => {
     fc.assert(
       fc.property(reply, fc.double({ min: 0, max: 1, maxExcluded: true }), (given, share) => {
         const bytes = encodeReply(given);
@@ -74,7 +74,7 @@ describe('reply codec', () => {
     );
   });
 
-  it('reads any bytes or refuses them', () => {
+  it('throws only CodecError on arbitrary input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         try {
@@ -86,11 +86,11 @@ describe('reply codec', () => {
     );
   });
 
-  it('sends what is prepared as what it is', () => {
+  it('encodes a Prepared reply as the reply that it wraps', () => {
     expect(decodeReply(encodeReply([new Prepared(['a', 1])]))).to.deep.equal([['a', 1]]);
   });
 
-  it('bounds the depth, on both sides', () => {
+  it('limits the nesting depth when encoding and decoding', () => {
     const deepest = nested(replyDepthMax);
     expect(decodeReply(encodeReply(deepest))).to.deep.equal(deepest);
     expect(() => encodeReply(nested(replyDepthMax + 1))).to.throw(
@@ -100,7 +100,7 @@ describe('reply codec', () => {
     expect(() => decodeReply(arrays)).to.throw(CodecError, /too deep/);
   });
 
-  it('makes no room for a count that is only announced', () => {
+  it('does not allocate memory for a declared count without data', () => {
     const announced = Buffer.of(11, 0xff, 0xff, 0xff, 0xff, 0x0f);
     expect(() => decodeReply(announced)).to.throw(CodecError, /ends too early/);
   });

@@ -13,10 +13,10 @@ interface Outcome {
   readonly error: string | undefined;
 }
 
-/** What its owner does with a borrowed chunk: he uses it again. */
+/** Overwrites a borrowed chunk, to simulate the socket reusing its buffer. */
 const scribble = 0xdd;
 
-/** Pushes the chunks one by one and reads all that can be read after each. */
+/** Pushes the chunks one at a time and parses all complete requests after each. */
 function read(chunks: readonly Buffer[], reader = new RequestReader(bulkBytesMax)): Outcome {
   const requests: string[][] = [];
   for (const chunk of chunks) {
@@ -41,7 +41,7 @@ function stranger(): RequestReader {
   return reader;
 }
 
-/** Cuts `bytes` at the given places. */
+/** Splits `bytes` at the given offsets. */
 function split(bytes: Buffer, cuts: readonly number[]): Buffer[] {
   const places = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((a, b) => a - b);
   return [0, ...places].map((from, index) => Buffer.from(bytes.subarray(from, places[index])));
@@ -71,7 +71,7 @@ const piece = fc.oneof(
 const cuts = fc.array(fc.nat(), { maxLength: 40 });
 
 describe('request reader', () => {
-  it('gives the same requests however the input is split', () => {
+  it('parses the same requests however the input is split', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, places) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
@@ -82,7 +82,7 @@ describe('request reader', () => {
     );
   });
 
-  it('gives the same requests read ahead, also those that wait while more comes', () => {
+  it('parses the same requests with read-ahead, even if more input arrives while they are queued', () => {
     const plan = fc.record({ aheadMax: fc.integer({ min: 1, max: 8 }), perChunk: fc.nat(6) });
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, plan, (pieces, places, plan) => {
@@ -110,7 +110,7 @@ describe('request reader', () => {
     );
   });
 
-  it('reads nothing ahead behind a long request, and counts what it holds', () => {
+  it('stops reading ahead after a large request and counts the buffered bytes', () => {
     const reader = new RequestReader(bulkBytesMax);
     const long = encodeRequest('SET', 'key', Buffer.alloc(20_000));
     const short = encodeRequest('GET', 'key');
@@ -125,7 +125,7 @@ describe('request reader', () => {
     expect(reader.heldBytes).to.equal(2 * short.length);
   });
 
-  it('gives the same requests when every byte comes alone', () => {
+  it('parses the same requests when the input arrives one byte at a time', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 5 }), (pieces) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
@@ -136,7 +136,7 @@ describe('request reader', () => {
     );
   });
 
-  it('gives the same verdict on noise however it is split, and never throws', () => {
+  it('returns the same result for random input however it is split, and never throws', () => {
     const noise = fc.array(
       fc.oneof(
         fc.constantFrom('*', '$', '\r\n', '\n', '-', '0', '1', '2', '12', '"', "'", ' ', 'a', '\\'),
@@ -153,7 +153,7 @@ describe('request reader', () => {
     );
   });
 
-  it('never overwrites an argument it has handed out, if its chunk is not', () => {
+  it('never overwrites a returned argument as long as its input chunk is unchanged', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, places) => {
         const reader = new RequestReader(bulkBytesMax);
@@ -199,12 +199,12 @@ describe('request reader', () => {
   ];
   for (const [input, reason] of refusals) {
     const shown = input.length > 40 ? `${input.slice(0, 12)}...` : input;
-    it(`refuses ${JSON.stringify(shown)}: ${reason}`, () => {
+    it(`rejects ${JSON.stringify(shown)}: ${reason}`, () => {
       expect(readText(input)).to.deep.equal({ requests: [], error: `Protocol error: ${reason}` });
     });
   }
 
-  it('reads nothing behind a protocol error, and goes on reporting it', () => {
+  it('stops parsing after a protocol error and keeps reporting the error', () => {
     const reader = new RequestReader(bulkBytesMax);
     const { requests, error } = readText('PING\r\n*x\r\nPING\r\n', reader);
     expect(requests).to.deep.equal([['PING']]);
@@ -212,12 +212,12 @@ describe('request reader', () => {
     expect(reader.heldBytes).to.be.at.most('PING\r\n'.length);
   });
 
-  it('ends an inline command at LF alone, but a header not', () => {
+  it('accepts a bare LF after an inline command but not after a RESP header', () => {
     expect(readText('PING\nECHO x\r\n').requests).to.deep.equal([['PING'], ['ECHO', 'x']]);
     expect(readText('*1\n$4\nPING\n').requests).to.deep.equal([]);
   });
 
-  it('lets a stranger send 10 arguments of 16384 bytes, and no more', () => {
+  it('limits an unauthenticated client to 10 arguments of 16384 bytes', () => {
     const allowed = encodeRequest(...new Array(10).fill(Buffer.alloc(16384)));
     expect(read([allowed], stranger()).requests).to.have.length(1);
     expect(readText('*11\r\n', stranger()).error).to.equal(
@@ -228,13 +228,13 @@ describe('request reader', () => {
     );
   });
 
-  it('takes a new limit for bulks at once', () => {
+  it('applies a new bulk length limit immediately', () => {
     const reader = new RequestReader(10);
     reader.bulkBytesMax = 12;
     expect(readText('*1\r\n$12\r\nabcdefghijkl\r\n', reader).requests).to.have.length(1);
   });
 
-  it('takes claims of 512 MB and of 2147483647 arguments without allocating for them', () => {
+  it('does not allocate memory for a declared length of 512 MB or 2147483647 arguments', () => {
     const before = process.memoryUsage().arrayBuffers;
     const readers = Array.from({ length: 100 }, () => new RequestReader(512 * 1024 * 1024));
     for (const reader of readers) {
@@ -245,14 +245,14 @@ describe('request reader', () => {
     expect(process.memoryUsage().arrayBuffers - before).to.be.below(1024 * 1024);
   });
 
-  it('counts the memory of arguments whose request is not whole', () => {
+  it('counts the memory used by the arguments of an incomplete request', () => {
     const reader = new RequestReader(bulkBytesMax);
     reader.push(Buffer.from(`*100000\r\n${'$0\r\n\r\n'.repeat(10_000)}`));
     expect(reader.next()).to.equal(undefined);
     expect(reader.heldBytes).to.be.above(10_000 * 64);
   });
 
-  it('holds little more than what came, however small the pieces', () => {
+  it('keeps memory proportional to the input when it arrives in tiny chunks', () => {
     const argument = '$1\r\na\r\n';
     const reader = new RequestReader(bulkBytesMax);
     reader.push(Buffer.from('*1000\r\n'));
@@ -270,7 +270,7 @@ describe('request reader', () => {
     expect(heldBytes).to.be.below(3 * 1000 * argument.length);
   });
 
-  it('keeps no memory of a request once it was handed out', async () => {
+  it('does not retain the buffer of a request after returning it', async () => {
     setFlagsFromString('--expose-gc');
     const collect: () => void = runInNewContext('gc');
     const reader = new RequestReader(bulkBytesMax);
@@ -292,13 +292,13 @@ describe('request reader', () => {
     expect(memory.deref()).to.equal(undefined);
   });
 
-  it('holds nothing once everything has become a request', () => {
+  it('holds no bytes once all input has been parsed', () => {
     const reader = new RequestReader(bulkBytesMax);
     readText('PING\r\n*1\r\n$4\r\nPING\r\n', reader);
     expect(reader.heldBytes).to.equal(0);
   });
 
-  it('moves each byte of a big bulk a bounded number of times, however small the chunks', () => {
+  it('copies each byte of a large bulk string a bounded number of times, however small the chunks', () => {
     const bulkBytes = 500_000;
     const chunkBytes = 10;
     const moved = countingMovedBytes(() => {
@@ -315,7 +315,7 @@ describe('request reader', () => {
   });
 });
 
-/** Bytes that go through the two ways in which a buffer is filled from another. */
+/** Returns the number of bytes that `work` copies with `Buffer.copy` and `Uint8Array.set`. */
 function countingMovedBytes(work: () => void): number {
   const { copy } = Buffer.prototype;
   const { set } = Uint8Array.prototype;

@@ -38,7 +38,7 @@ function decode(bytes: Buffer): unknown[] {
   return replies;
 }
 
-/** A reply, and what a RESP2 client sees of it (texts as bytes). */
+/** A reply and the value that a RESP2 client decodes from it, with strings as Buffers. */
 interface Sample {
   readonly reply: Reply;
   readonly seen: unknown;
@@ -102,8 +102,8 @@ describe('reply writer', () => {
     ['a negative integer', -12, ':-12\r\n'],
     ['a safe integer', 2 ** 53 - 1, ':9007199254740991\r\n'],
     ['a 64-bit integer', -(2n ** 63n), ':-9223372036854775808\r\n'],
-    ['a bulk', Buffer.from('a\r\nb'), '$4\r\na\r\nb\r\n'],
-    ['an empty bulk', Buffer.alloc(0), '$0\r\n\r\n'],
+    ['a bulk string', Buffer.from('a\r\nb'), '$4\r\na\r\nb\r\n'],
+    ['an empty bulk string', Buffer.alloc(0), '$0\r\n\r\n'],
     ['a string as UTF-8', 'né', '$3\r\nné\r\n'],
     ['null', null, '$-1\r\n', '_\r\n'],
     ['a null array', nullArray, '*-1\r\n', '_\r\n'],
@@ -124,18 +124,18 @@ describe('reply writer', () => {
       '%1\r\n$1\r\na\r\n:1\r\n',
     ],
     ['a set', new SetReply([1, 2]), '*2\r\n:1\r\n:2\r\n', '~2\r\n:1\r\n:2\r\n'],
-    ['a verbatim text', new Verbatim('hi'), '$2\r\nhi\r\n', '=6\r\ntxt:hi\r\n'],
+    ['a verbatim string', new Verbatim('hi'), '$2\r\nhi\r\n', '=6\r\ntxt:hi\r\n'],
     ['a double', new DoubleReply(-0.25), '$5\r\n-0.25\r\n', ',-0.25\r\n'],
     [
-      'a double with all its digits',
+      'a double with 17 significant digits',
       new DoubleReply(0.1),
       '$19\r\n0.10000000000000001\r\n',
       ',0.10000000000000001\r\n',
     ],
     ['infinity', new DoubleReply(Infinity), '$3\r\ninf\r\n', ',inf\r\n'],
-    ['minus infinity', new DoubleReply(-Infinity), '$4\r\n-inf\r\n', ',-inf\r\n'],
-    ['no number', new DoubleReply(Number.NaN), '$3\r\nnan\r\n', ',nan\r\n'],
-    ['nothing for no reply', noReply, ''],
+    ['negative infinity', new DoubleReply(-Infinity), '$4\r\n-inf\r\n', ',-inf\r\n'],
+    ['NaN', new DoubleReply(Number.NaN), '$3\r\nnan\r\n', ',nan\r\n'],
+    ['nothing for a suppressed reply', noReply, ''],
   ];
   for (const [name, reply, resp2, resp3] of rows) {
     it(`writes ${name}`, () => {
@@ -144,7 +144,7 @@ describe('reply writer', () => {
     });
   }
 
-  it('writes what a RESP2 client reads back', () => {
+  it('produces output that a RESP2 client decodes to the original replies', () => {
     fc.assert(
       fc.property(fc.array(sample, { minLength: 1, maxLength: 30 }), (samples) => {
         const writer = new ReplyWriter(new OutputPages());
@@ -159,7 +159,7 @@ describe('reply writer', () => {
     );
   });
 
-  it('keeps the outputs of writers that share pages apart', () => {
+  it('does not mix the output of writers that share pages', () => {
     const steps = fc.array(
       fc.record({ writer: fc.nat(2), bytes: fc.nat(30_000), take: fc.boolean() }),
       { maxLength: 60 },
@@ -185,7 +185,7 @@ describe('reply writer', () => {
     );
   });
 
-  it('has consumed the bytes of a reply when write returns', () => {
+  it('copies the bytes of a reply before write() returns', () => {
     for (const length of [3, 100, 5000, 100_000]) {
       const writer = new ReplyWriter(new OutputPages());
       const view = Buffer.alloc(length, 'a');
@@ -195,13 +195,13 @@ describe('reply writer', () => {
     }
   });
 
-  it('puts the replies of one turn into one chunk', () => {
+  it('returns consecutive replies as a single chunk', () => {
     const writer = new ReplyWriter(new OutputPages());
     for (let count = 0; count < 100; count += 1) writer.write([ok, null, 'value'], 3);
     expect(writer.take()).to.have.length(1);
   });
 
-  it('puts the messages of one turn into one chunk for each of their readers', () => {
+  it('coalesces broadcast messages into one chunk per subscriber', () => {
     const pages = new OutputPages();
     const readers = [0, 1, 2].map(() => new ReplyWriter(pages));
     const texts = Array.from({ length: 100 }, (_, index) => `message ${index}`);
@@ -217,7 +217,7 @@ describe('reply writer', () => {
     }
   });
 
-  it('writes what is prepared as if it were not, however long, wherever it stands', () => {
+  it('encodes a Prepared reply like a plain one, at any size and position', () => {
     for (const length of [3, 1000, 20_000, 100_000]) {
       const inner = [new MapReply([['k', 'x'.repeat(length)]]), null];
       const prepared = new Prepared(inner);
@@ -228,7 +228,7 @@ describe('reply writer', () => {
     }
   });
 
-  it('writes a text that is longer than a page', () => {
+  it('writes an error message that is longer than a page', () => {
     const text = 'e'.repeat(200_000);
     expect(encode(new ErrorReply(text), 2) === `-${text}\r\n`).to.equal(true);
   });

@@ -1,4 +1,4 @@
-/** Two owners whose copies of a large collection differ. */
+/** Tests anti-entropy between two owners whose replicas of a large collection differ. */
 import { expect } from 'chai';
 import { nothing } from '../../../lib/base/later.ts';
 import type { Transport } from '../../../lib/cluster/transport/transport.ts';
@@ -29,7 +29,7 @@ function elementsOf(head: Place, count: number, writes = 1): Held[] {
   });
 }
 
-/** `answers`: the size of each answer that the node gets. */
+/** Appends the size of each response that the node receives to `responseSizes`. */
 function portsOf(
   world: SmallWorld,
   name: string,
@@ -63,12 +63,12 @@ function portsOf(
   };
 }
 
-describe('a comparison of two owners', () => {
+describe('anti-entropy exchange', () => {
   for (const [title, knowsStretches, answerMost] of [
-    ['by stretches', true, 400_000],
-    ['at once, as the first release does', false, Number.POSITIVE_INFINITY],
+    ['segment by segment', true, 400_000],
+    ['in one response, as release 5394cea does', false, Number.POSITIVE_INFINITY],
   ] as const) {
-    it(`makes a large collection equal, ${title}`, async () => {
+    it(`synchronizes a large collection ${title}`, async () => {
       const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
       const head = placeOf('large');
       const held = elementsOf(head, 11_000);
@@ -90,7 +90,7 @@ describe('a comparison of two owners', () => {
       const [a, b] = ['a', 'b'].map((name) => world.node(name).parts.trees.slot(head.slot));
       expect(a).to.deep.equal(b);
       expect(Math.max(...answers)).to.be.lessThan(answerMost);
-      expect(await world.time.run(exchange.run()), 'the next one').to.equal('clean');
+      expect(await world.time.run(exchange.run()), 'second exchange').to.equal('clean');
       await world.end();
     });
   }

@@ -54,7 +54,7 @@ async function take(rig: ReplicaRig, step: Step): Promise<void> {
   );
 }
 
-/** As DYN.DEL leaves it, with the context of all that is there. */
+/** Returns the record as DYN.DEL leaves it when the context covers all siblings. */
 function deleted(record: Record): Record {
   return remove(record, record.vv);
 }
@@ -64,7 +64,7 @@ const leaves = [...slots].flatMap((slot) =>
   Array.from({ length: leavesPerSlot }, (_, part) => slot * leavesPerSlot + part),
 );
 
-/** Those that are not empty, of all that the keys may be in. */
+/** Returns the non-empty leaves in the slots of the test keys. */
 function leavesOf(trees: HashTrees): string[] {
   return leaves.flatMap((leaf) => {
     const { low, high } = trees.leaf(leaf);
@@ -72,7 +72,7 @@ function leavesOf(trees: HashTrees): string[] {
   });
 }
 
-/** What reading everything anew finds. */
+/** Rebuilds the trees with a full scan and returns their leaves. */
 async function recounted(rig: ReplicaRig): Promise<string[]> {
   rig.store.recount();
   rig.trees.doubt();
@@ -86,8 +86,8 @@ async function settled(rig: ReplicaRig): Promise<void> {
   while (!rig.trees.complete || rig.store.state === 'checking') await rig.time.advance(50);
 }
 
-describe('hash trees', () => {
-  it('are what reading everything finds, whatever was written, flushed, counted and lost', async () => {
+describe('Merkle trees', () => {
+  it('match a full rebuild after any mix of writes, flushes, recounts, crashes and failed commits', async () => {
     const run = async (seed: number, steps: readonly Step[]): Promise<void> => {
       const rig = await ReplicaRig.started(seed);
       for (const step of steps) await take(rig, step);
@@ -101,7 +101,7 @@ describe('hash trees', () => {
     });
   });
 
-  it('are equal for equal records, whatever the node keeps beside them', async () => {
+  it('have equal hashes for equal records, regardless of node-local metadata', async () => {
     const [here, there] = [await ReplicaRig.started(1), await ReplicaRig.started(2)];
     for (const key of names) {
       const record = await here.run(here.replica.mutate(placeOf(key), setting(key)));
@@ -118,7 +118,7 @@ describe('hash trees', () => {
     await Promise.all([here.end(), there.end()]);
   });
 
-  it('say nothing of a flush, however much of the space is reclaimed', async () => {
+  it('exclude flushed records both before and after their space is reclaimed', async () => {
     const rig = await ReplicaRig.started(3);
     for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
     const empty = new HashTrees();
@@ -130,7 +130,7 @@ describe('hash trees', () => {
     await rig.end();
   });
 
-  it('are checked slot by slot, and tell where a record is damaged', async () => {
+  it('report a corrupt record when its slot is checked', async () => {
     const rig = await ReplicaRig.started(5);
     for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
     const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
@@ -143,7 +143,7 @@ describe('hash trees', () => {
     await rig.end();
   });
 
-  it('are put right where an unreadable record was repaired', async () => {
+  it('correct the leaf hash after a corrupt record is repaired', async () => {
     const rig = await ReplicaRig.started(4);
     const place = placeOf(names[0] ?? '');
     const record = await rig.run(rig.replica.mutate(place, setting('milk')));

@@ -22,11 +22,11 @@ interface Reaping {
   readonly rig: ReplicaRig;
   readonly service: ReaperService;
   readonly fail: Set<number>;
-  /** What the other owner was told to forget, in that order. */
+  /** The keys that the other owner was told to purge, in order. */
   readonly forgotten: Buffer[];
 }
 
-/** As many keys that were deleted. */
+/** Starts a reaper on a replica with `deadCount` tombstones. */
 async function reaping(deadCount: number): Promise<Reaping> {
   const rig = await ReplicaRig.started(1);
   const writes = Array.from({ length: deadCount }, (_, index) =>
@@ -43,8 +43,8 @@ async function reaping(deadCount: number): Promise<Reaping> {
 }
 
 /**
- * This node is the first owner of everything, and the other owner agrees to all. `hinted`: there
- * are hints for these.
+ * Starts a reaper that is the preferred coordinator of every slot, with a co-owner that confirms
+ * every request. The co-owner reports hints for the keys in `hinted`.
  */
 function reapingOf(rig: ReplicaRig, hinted: readonly Place[]): Reaping {
   const strays = SlotSet.of(hinted.map(({ slot }) => ({ start: slot, end: slot }))).bytes;
@@ -91,21 +91,21 @@ function reapingOf(rig: ReplicaRig, hinted: readonly Place[]): Reaping {
   return { rig, service, fail, forgotten };
 }
 
-describe('forgetting by agreement', () => {
-  it('keeps pace with what dies, however seldom it gets a turn', async () => {
+describe('tombstone reaper', () => {
+  it('keeps up with deletes even when background time slices are rare', async () => {
     const { rig, service } = await reaping(6000);
     await rig.time.advance(waitMs + 12_000);
     expect(service.reaped).to.equal(6000);
   });
 
-  it('goes through the storage once for all records that are due', async () => {
+  it('purges all due records in a single pass in storage order', async () => {
     const { rig, forgotten } = await reaping(6000);
     await rig.time.advance(waitMs + 12_000);
     expect(forgotten.length).to.equal(6000);
     expect(forgotten.toSorted(Buffer.compare)).to.deep.equal(forgotten);
   });
 
-  it('goes on with other records when an owner has not answered', async () => {
+  it('continues with the remaining records when a purge request times out', async () => {
     const { rig, service, fail } = await reaping(3000);
     await rig.time.advance(waitMs - 5000);
     fail.add(syncKinds.forget);
@@ -114,7 +114,7 @@ describe('forgetting by agreement', () => {
     expect(service.reaped).to.equal(3000);
   });
 
-  it('keeps a key of which an element has come since all owners agreed', async () => {
+  it('keeps a tombstone if an element of its key arrives after the owners confirmed', async () => {
     const { rig, service } = await reaping(3);
     await rig.time.advance(waitMs - 5000);
     const late = placeOfElement(placeOf('gone:1'), 'hash', Buffer.from('late'));
@@ -125,14 +125,14 @@ describe('forgetting by agreement', () => {
     expect(service.reaped).to.equal(2);
   });
 
-  it('needs no time for a value that was the first of its key and has expired', async () => {
+  it('skips the grace period for an expired value that was the first write to its key', async () => {
     const rig = await ReplicaRig.started(1);
     const expireAtMs = Math.floor(rig.time.wallMs) + 1000;
     const [first, second, hinted] = [placeOf('first'), placeOf('second'), placeOf('hinted')];
     const set = (place: Place, atMs = expireAtMs): PromiseLike<unknown> =>
       rig.run(rig.replica.mutate(place, setting('x', atMs)));
     await Promise.all([set(first), set(hinted), set(second, 0)]);
-    // An older message may still bring the value that never expires.
+    // A delayed message could still resurrect the earlier value, which has no TTL.
     await set(second);
     const { service, forgotten } = reapingOf(rig, [hinted]);
     const sweeper = new Sweeper(
@@ -153,7 +153,7 @@ describe('forgetting by agreement', () => {
     await rig.run(sweeper.stop());
   });
 
-  it('does not wait for idle moments once more records are dead than alive', async () => {
+  it('stops waiting for idle time once dead records outnumber live ones', async () => {
     const time = new VirtualTime(1);
     const forgets = async (dead: number, records: number): Promise<boolean> => {
       const busy = { slice: () => new Promise<void>(() => undefined) };

@@ -8,15 +8,15 @@ import { silentLog } from '../../support/logs.ts';
 
 const { crc32 } = realSystem(silentLog).hashes;
 
-describe('the hash trees of a clean stop', () => {
+describe('saved Merkle trees', () => {
   for (const [version, mayHoldCrates, areTaken] of [
     [2, true, true],
     [1, false, true],
     [1, true, false],
     [3, false, false],
   ] as const) {
-    const what = `of version ${version} ${mayHoldCrates ? 'with' : 'without'} crates`;
-    it(`${what} are ${areTaken ? 'taken over' : 'made anew'}`, async () => {
+    const what = `a version ${version} file for a store ${mayHoldCrates ? 'with' : 'without'} chunks`;
+    it(`${what} is ${areTaken ? 'loaded' : 'ignored'} at startup`, async () => {
       const rig = await ReplicaRig.started(1);
       await rig.run(rig.replica.mutate(placeOf('key'), setting('value')));
       while (!rig.trees.complete) await rig.time.advance(50);

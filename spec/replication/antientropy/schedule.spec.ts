@@ -7,7 +7,7 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const answerMs = 1000;
 
-/** One co-owner that holds the same, and takes a second to say so. */
+/** Starts a scheduler with one co-owner, which is in sync and takes a second to respond. */
 function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: number[] } {
   const time = new VirtualTime(1);
   const askedAtMs: number[] = [];
@@ -35,14 +35,14 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
   return { time, askedAtMs };
 }
 
-describe('the schedule of comparisons', () => {
-  it('is one a minute while nothing happens', async () => {
+describe('anti-entropy scheduler', () => {
+  it('runs one exchange per minute in a healthy ring', async () => {
     const { time, askedAtMs } = scheduleWith(() => 0);
     await time.advance(200_000);
     expect(askedAtMs).to.have.lengthOf(4);
   });
 
-  it('has another one at once after a trouble, also after one during a comparison', async () => {
+  it('starts another exchange as soon as replicas may have diverged, even if that happens mid-exchange', async () => {
     let troubles = 0;
     const { time, askedAtMs } = scheduleWith(() => troubles);
     await time.advance(30_000);

@@ -5,7 +5,7 @@ import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { SimNode } from '../../sim/sim-node.ts';
 import { plain } from '../../support/fake-ports.ts';
 
-/** Hands the request over and uses its buffers again at once, as the server does a turn later. */
+/** Starts a request and immediately overwrites its buffers, as the server does in the next tick. */
 function execute(node: SimNode, session: Session, ...words: readonly string[]): Later<Reply> {
   const args = words.map((word) => Buffer.from(word));
   const answer = node.execute(session, args);
@@ -13,10 +13,10 @@ function execute(node: SimNode, session: Session, ...words: readonly string[]): 
   return answer;
 }
 
-describe('borrowed bytes', () => {
-  it('are copied wherever they are used after the turn of the call', async () => {
+describe('borrowed request buffers', () => {
+  it('are copied by every operation that outlives the current tick', async () => {
     for (let seed = 1; seed <= 12; seed += 1) {
-      // The simulated disk answers some reads at once and some later; the seed says which.
+      // The seed determines which reads of the simulated disk complete synchronously.
       const node = await new SimNode(seed).start();
       for (const key of ['plain', 'appended', 'put', 'read']) await node.run('SET', key, 'old');
       node.crash('process');
@@ -31,7 +31,8 @@ describe('borrowed bytes', () => {
         execute(node, batch, 'MULTI'),
         execute(node, batch, 'SET', 'in-batch', 'new'),
         execute(node, batch, 'EXEC'),
-        // The batch holds the gate until it has read: these wait before it.
+        // EXEC holds its slot lock until it has read its keys, so these requests take the queuing
+        // path.
         execute(node, node.session(), 'SET', 'behind', 'new'),
         execute(node, node.session(), 'DYN.PUT', 'put behind', '', 'new'),
         execute(node, node.session(), 'GET', 'read'),
@@ -45,7 +46,7 @@ describe('borrowed bytes', () => {
     }
   });
 
-  it('are copied for an answer that names them', async () => {
+  it('are copied when the reply includes a key from the request', async () => {
     const node = await new SimNode(1).start();
     await node.run('RPUSH', 'list', 'item');
     await node.run('ZADD', 'scores', 1, 'member');
@@ -65,8 +66,8 @@ describe('borrowed bytes', () => {
   });
 });
 
-describe('values that are here at once', () => {
-  it('stay what they were in the reply of a batch or of MGET, whatever is written next', async () => {
+describe('values read from the cache', () => {
+  it('are unchanged in an EXEC or MGET reply when a later command overwrites the key', async () => {
     const node = await new SimNode(1).start();
     const session = node.session();
     await node.run('SET', 'a', 'old value');
@@ -76,7 +77,7 @@ describe('values that are here at once', () => {
       ['GET', 'a'],
       ['GETRANGE', 'a', 0, 2],
       ['MGET', 'a', 'b'],
-      // Of the same length, it lies where the old one lay.
+      // A value of the same length reuses the cache memory of the old value.
       ['SET', 'a', 'new value'],
     ]) {
       await node.time.run(node.begin(session, ...words));

@@ -7,10 +7,10 @@ import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-r
 import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-/** As many as a node begins at once when it has just started. */
+/** Few enough keys to fit within the throttle's initial concurrency limit. */
 const keys = Array.from({ length: 30 }, (_, index) => Buffer.from(`k${index}`));
 
-/** Plain SETs of clients of the first node, all begun in one turn. */
+/** Starts a plain SET of every key on node a, all in the same tick. */
 function setAll(world: SmallWorld): Promise<PromiseSettledResult<UpdateResult>[]> {
   const { parts, operations } = world.node('a');
   const here = new RingCoordinator(parts, operations, new DigestReads(parts), { isBatched: false });
@@ -23,8 +23,8 @@ function countOf(world: SmallWorld, kind: number): number {
   return world.handled.filter(([from, , handled]) => from === idOf('a') && handled === kind).length;
 }
 
-describe('bundled forwards', () => {
-  it('go to each coordinator once for all of a turn, and answer for each write', async () => {
+describe('batched forwarding', () => {
+  it('sends one message per coordinator per tick and completes every write', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const outcomes = await setAll(world);
     expect(outcomes.every(({ status }) => status === 'fulfilled')).to.equal(true);
@@ -38,7 +38,7 @@ describe('bundled forwards', () => {
     await world.end();
   });
 
-  it('fail alone where one of them is refused', async () => {
+  it('fails only the rejected writes of a batch', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const refused = new Set<string>();
     for (const name of ['b', 'c']) {

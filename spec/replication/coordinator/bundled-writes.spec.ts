@@ -9,7 +9,7 @@ import type { Place } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-/** All begun in one turn, at the first node. */
+/** Starts a SET of every key on node a, all in the same tick. */
 function setAll(
   world: SmallWorld,
   places: readonly Place[],
@@ -23,7 +23,7 @@ function setAll(
   );
 }
 
-/** Written elsewhere, by a clock that is far ahead. */
+/** Returns a record written by another node whose clock is ahead. */
 function writtenAt(stamp: Stamp): Record {
   const dot = { actor: 7, stamp };
   const bytes = Buffer.from('ahead');
@@ -41,10 +41,10 @@ async function valuesOf(world: SmallWorld, place: Place): Promise<readonly (stri
   return held;
 }
 
-describe('bundled writes', () => {
+describe('batched replication', () => {
   const places = Array.from({ length: 40 }, (_, index) => placeOf(`k${index}`, 0));
 
-  it('go to each owner once for all of a turn', async () => {
+  it('sends one message per owner for all writes in a tick', async () => {
     const world = await SmallWorld.of(1, 'abc');
     await setAll(world, places);
     await world.time.advance(100);
@@ -57,7 +57,7 @@ describe('bundled writes', () => {
     await world.end();
   });
 
-  it('win over what they have not seen, though its clock was ahead', async () => {
+  it('supersedes an unseen earlier write from a node whose clock is ahead', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const [place] = places as [Place];
     world.spreadMs = 600;
@@ -70,7 +70,7 @@ describe('bundled writes', () => {
     await world.end();
   });
 
-  it('are under way until what they had not seen is covered', async () => {
+  it('counts a write as in flight until its second round completes', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const place = placeOf('fast', 0);
     world.spreadMs = 600;
@@ -87,7 +87,7 @@ describe('bundled writes', () => {
     await world.end();
   });
 
-  it('leave the share of an owner that falls silent to another node', async () => {
+  it('stores hints for an owner that stops responding, and delivers them later', async () => {
     const world = await SmallWorld.of(1, 'abcd');
     const written = setAll(world, places);
     world.down.add(idOf('b'));

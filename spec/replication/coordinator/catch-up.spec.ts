@@ -16,8 +16,8 @@ function elementsOf(head: Place, count: number): { place: Place; record: Record 
   });
 }
 
-describe('a node that has started', () => {
-  it('has caught up once its large collections are read, with what it has missed of them', async () => {
+describe('collection catch-up after a restart', () => {
+  it('finishes once large collections are loaded and missed elements are fetched', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
     const head = placeOf('large');
     const all = elementsOf(head, largeMin + 10);
@@ -38,7 +38,7 @@ describe('a node that has started', () => {
     await world.end();
   });
 
-  it('has nothing to catch up with if it has no large collection', async () => {
+  it('finishes immediately when there are no large collections', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
     const { parts } = world.node('a');
     const catchUp = new CatchUp(parts, new ElementReads(parts));

@@ -3,8 +3,8 @@ import { RedisError } from '../../../lib/base/errors.ts';
 import { whileAwaited } from '../../../lib/replication/coordinator/common/deadlines.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-describe('a request that has to wait at another node', () => {
-  it('begins there while its sender waits, and never afterwards', async () => {
+describe('start deadline of a forwarded request', () => {
+  it('lets the request start before the sender times out, but not after', async () => {
     const time = new VirtualTime(1);
     let begun = 0;
     const begin = whileAwaited(time.system(), 100, () => {

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-describe('a delay line', () => {
+describe('TimeoutQueue', () => {
   const delayMs = 50;
   let time: VirtualTime;
   let line: DelayLine;
@@ -19,7 +19,7 @@ describe('a delay line', () => {
 
   const add = (name: string) => line.add({ waited: () => over.push(name) });
 
-  it('ends waits in their order, none before its time', async () => {
+  it('fires entries in order and never early', async () => {
     add('a');
     await time.advance(20);
     add('b');
@@ -31,7 +31,7 @@ describe('a delay line', () => {
     expect(over).to.deep.equal(['a', 'b']);
   });
 
-  it('forgets a cancelled wait, first, last or between, however often it is cancelled', async () => {
+  it('skips cancelled entries at any position, even if they are cancelled twice', async () => {
     const waits = ['a', 'b', 'c', 'd', 'e'].map(add);
     for (const at of [0, 2, 4, 2]) waits[at]?.cancel();
     add('f');
@@ -43,7 +43,7 @@ describe('a delay line', () => {
     expect(over).to.deep.equal(['b', 'd', 'f', 'g']);
   });
 
-  it('can be asked for another wait when one is over', async () => {
+  it('allows a callback to schedule another timeout', async () => {
     const whose = {
       waited: () => {
         over.push('again');

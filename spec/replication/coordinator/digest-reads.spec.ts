@@ -17,7 +17,7 @@ const records = fc.array(
   { minLength: 1, maxLength: 30 },
 );
 
-/** All begun in one turn. */
+/** Starts all reads in the same tick. */
 function readAll(
   world: SmallWorld,
   { parts }: SmallNode,
@@ -28,13 +28,13 @@ function readAll(
   return world.time.run(Promise.all(places.map((place) => reads.read(place, r))));
 }
 
-/** What a plain reader would see of a record. */
+/** Returns the value that GET would return for `record`. */
 function shown(record: Record, nowMs: number): Visible | undefined {
   const winner = visible(record, nowMs);
   return winner && { bytes: winner.bytes, expireAtMs: winner.expireAtMs };
 }
 
-/** The only writer's latest write, its stamp for a value. */
+/** Returns a single-writer record whose value is its timestamp. */
 function written(stamp: number): Record {
   const dot = { actor: 1, stamp };
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${stamp}`))] };
@@ -45,7 +45,7 @@ function bare(seen: Visible | undefined): Visible | undefined {
 }
 
 describe('digest reads', () => {
-  it('show what R owners hold together, whichever of them missed a write', async () => {
+  it('return the merged value of R owners, whichever owner missed a write', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), records, fc.nat(2), async (seed, written, missing) => {
         const world = await SmallWorld.of(seed, 'abcd');
@@ -69,7 +69,7 @@ describe('digest reads', () => {
     );
   });
 
-  it('ask each member once for all that a turn reads', async () => {
+  it('send one message per member for all reads in a tick', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const places = Array.from({ length: 50 }, (_, index) => placeOf(`k${index}`, 0));
     for (const node of world.nodes.values()) {
@@ -92,7 +92,7 @@ describe('digest reads', () => {
     await world.end();
   });
 
-  it('let the owners know that lack a write on its way before its reader is shown it', async () => {
+  it('write the newest value back to lagging owners before returning it', async () => {
     for (const isOwner of [true, false]) {
       const world = await SmallWorld.of(1, 'abcd');
       const place = placeOf('k', 0);
@@ -112,7 +112,7 @@ describe('digest reads', () => {
     }
   });
 
-  it('hand on no key of a unit whose other keys are still on their way', async () => {
+  it('do not expose or repair a key of a transaction that is still replicating', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const place = placeOf('k', 0);
     const [a, b, c] = ['a', 'b', 'c'].map((name) => world.node(name)) as [
@@ -133,7 +133,7 @@ describe('digest reads', () => {
     await world.end();
   });
 
-  it('are left to others where an answer cannot be read', async () => {
+  it('fall back to a quorum read when a response is malformed', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const [reader, ...others] = [...world.nodes.values()] as [SmallNode, ...SmallNode[]];
     const places = [placeOf('k', 0), placeOf('l', 0)];
@@ -146,7 +146,7 @@ describe('digest reads', () => {
     await world.end();
   });
 
-  it('ask another owner when the one that was asked has gone, and fail when there are too few', async () => {
+  it('try another owner when one goes down, and fail when fewer than R are reachable', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const place = placeOf('k', 0);
     const reads = new DigestReads(world.node('a').parts);

@@ -16,8 +16,8 @@ function elementsOf(head: Place, count: number): { place: Place; record: Record 
   });
 }
 
-describe('the elements of a key that another owner holds', () => {
-  it('are read once, by page, however many ask meanwhile', async () => {
+describe('synchronizing a collection from another owner', () => {
+  it('shares one paged transfer among concurrent callers', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
@@ -34,7 +34,9 @@ describe('the elements of a key that another owner holds', () => {
       await world.time.advance(3);
     }
     const areSame = await world.time.run(Promise.all(answers));
-    expect(areSame, 'there was news, and the key itself is unread').to.not.include(true);
+    expect(areSame, 'elements changed and the metadata record has not been reread').to.not.include(
+      true,
+    );
     const pages = 3;
     expect(asked()).to.be.at.most(2 * pages + answers.length);
 
@@ -49,7 +51,7 @@ describe('the elements of a key that another owner holds', () => {
     await world.end();
   });
 
-  it('are read to the end while some of them change there, and those are told the next time', async () => {
+  it('completes while elements change on the peer, and fetches those changes in the next sync', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
@@ -85,7 +87,7 @@ describe('the elements of a key that another owner holds', () => {
     await world.end();
   });
 
-  it('are not read if both hold the same in its slot', async () => {
+  it('transfers no elements when the slot hashes match', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
@@ -100,7 +102,7 @@ describe('the elements of a key that another owner holds', () => {
     await world.end();
   });
 
-  it('are not waited for once no more owners can answer', async () => {
+  it('fails as soon as too few owners remain to reach the quorum', async () => {
     const world = await SmallWorld.of(3, 'abc');
     const { parts } = world.node('a');
     const timers = world.time.timers();

@@ -1,11 +1,11 @@
-/** When clients are told that a value has expired. */
+/** Tests when the expiry of a value becomes visible to clients. */
 import { expect } from 'chai';
 import { Expiries } from '../../../lib/replication/coordinator/common/expiries.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 const spreadMs = 5;
 
-describe('an expiry', () => {
+describe('ExpiryBarrier', () => {
   let time: ManualTime;
   let expiries: Expiries;
 
@@ -19,7 +19,7 @@ describe('an expiry', () => {
     expireAtMs: ms === 0 ? 0 : time.wallMs() + ms,
   });
 
-  it('is told once the clocks of all members have passed it', async () => {
+  it('reports a value as expired only after it has expired on all members', async () => {
     const value = valueFor(-1);
     const told: unknown[] = [];
     expect(value.expireAtMs).to.be.above(expiries.latest.wallMs());
@@ -31,20 +31,20 @@ describe('an expiry', () => {
     expect(value.expireAtMs).to.be.at.most(expiries.latest.wallMs());
   });
 
-  it('keeps no answer waiting that shows a value, or none', () => {
+  it('returns live and missing values without delay', () => {
     for (const value of [valueFor(0), valueFor(1), undefined]) {
       expect(expiries.told(value)).to.equal(value);
     }
   });
 
-  it('gives those who decide on several values a moment in which none is in doubt', async () => {
+  it('waits until none of several values has expired within the clock skew', async () => {
     expect(expiries.settled([valueFor(0), valueFor(1), valueFor(-spreadMs)])).to.equal(
       time.wallMs(),
     );
     const values = [valueFor(-3), valueFor(3)];
     const moment = Promise.resolve(expiries.settled(values));
     await time.advance(20);
-    // The first is over for all after 2 ms; the second has 1 ms to go then.
+    // After 2 ms the first value has expired everywhere, and the second has 1 ms left.
     expect(await moment).to.equal((values[1]?.expireAtMs ?? 0) - 1);
   });
 });

@@ -1,4 +1,4 @@
-/** Where a write goes that another node has to decide. */
+/** Tests the routing of writes that another node coordinates. */
 import { expect } from 'chai';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { NotCoordinator } from '../../../lib/base/errors.ts';
@@ -20,8 +20,11 @@ import { idOf, SmallWorld } from './small-world.ts';
 
 describe('a forwarded write', () => {
   for (const [what, isWaiting] of [
-    ['goes to the next owner if the first one refuses it', false],
-    ['begins anew if the next owner takes over, which waits for all that was begun before', true],
+    ['goes to the next owner when the first owner rejects it', false],
+    [
+      'is rerouted when the next owner is acquiring leadership and waiting for earlier writes',
+      true,
+    ],
   ] as const) {
     it(what, async () => {
       const world = await SmallWorld.of(1, 'abc');
@@ -62,7 +65,7 @@ describe('a forwarded write', () => {
     });
   }
 
-  it('goes to no other owner if its own node has stood still since it came', async () => {
+  it('is not retried on another owner if the forwarding node has stalled since it arrived', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { parts } = world.node('a');
     const first = new Deferred<Buffer>();
@@ -96,7 +99,7 @@ describe('a forwarded write', () => {
     await world.end();
   });
 
-  it('stays uncertain once it was sent, though the coordinator refuses it the next time', async () => {
+  it('stays UNCERTAIN after a lost response, even if the coordinator rejects the retry', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { parts, operations } = world.node('a');
     let sent = 0;
@@ -108,7 +111,7 @@ describe('a forwarded write', () => {
       );
       return answer;
     };
-    // This node stands still as well, and does not coordinate before the time is over.
+    // This node stalls too, and does not resume coordinating before the deadline.
     Object.defineProperty(parts.succession, 'isChanging', { get: () => sent > 1 });
     const changed = { ...parts, transport: { ...parts.transport, call } };
     const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
@@ -118,7 +121,7 @@ describe('a forwarded write', () => {
       const { slot } = parts.locator.locate(0, Buffer.from(key));
       return parts.ring.coordinatorOf(slot) !== parts.ring.self;
     });
-    // Too long to share a message with others.
+    // Too large to be batched.
     const set = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
     const write = async (): Promise<unknown> => here.update(0, Buffer.from(elsewhere ?? ''), set);
     const [outcome] = await world.time.run(Promise.allSettled([write()]));
@@ -130,10 +133,10 @@ describe('a forwarded write', () => {
   });
 
   for (const [does, stateOf] of [
-    ['hands over', (hasHandedOver: boolean) => ({ isServing: !hasHandedOver, hasCeased: false })],
-    ['stands still', (hasCeased: boolean) => ({ isServing: true, hasCeased })],
+    ['steps down', (hasHandedOver: boolean) => ({ isServing: !hasHandedOver, hasCeased: false })],
+    ['stalls', (hasCeased: boolean) => ({ isServing: true, hasCeased })],
   ] as const) {
-    it(`is refused if its coordinator ${does} while a transaction holds the key`, async () => {
+    it(`is rejected if its coordinator ${does} while a transaction has the key locked`, async () => {
       const world = await SmallWorld.of(1, 'abc');
       const { parts, operations } = world.node('a');
       const place = placeOf('k');

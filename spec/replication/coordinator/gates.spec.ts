@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 
-describe('gates', () => {
-  it('let an operation begin at once while its slot is free', async () => {
+describe('SlotLocks', () => {
+  it('starts an operation immediately when its slot is unlocked', async () => {
     const gates = new Gates();
     expect(gates.pass(1, () => 'begun')).to.equal('begun');
     const body = new Deferred<void>();
@@ -15,7 +15,7 @@ describe('gates', () => {
     expect(gates.areOpen).to.equal(true);
   });
 
-  it('begin what waited in its order once the holder is done, and not before', async () => {
+  it('starts queued operations in order, only after the lock is released', async () => {
     const gates = new Gates();
     const begun: string[] = [];
     const body = new Deferred<void>();
@@ -27,7 +27,7 @@ describe('gates', () => {
     expect(begun).to.deep.equal(['a', 'b', 'c']);
   });
 
-  it('are held at once where they are free, and by one holder only', () => {
+  it('locks a free slot synchronously, for one holder at a time', () => {
     const gates = new Gates();
     const begun: number[] = [];
     const letGo = gates.holdIfFree(7);
@@ -38,7 +38,7 @@ describe('gates', () => {
     expect([begun, gates.areOpen]).to.deep.equal([[8, 7], true]);
   });
 
-  it('give a second holder its turn between those who came before and after it', async () => {
+  it('queues a second lock holder in FIFO order with other operations', async () => {
     const gates = new Gates();
     const begun: string[] = [];
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
@@ -60,7 +60,7 @@ describe('gates', () => {
     expect(begun).to.deep.equal(['before', 'second', 'after']);
   });
 
-  it('never let two holders of the same slots wait for each other', async () => {
+  it('does not deadlock when two holders request the same slots in different orders', async () => {
     const gates = new Gates();
     const order: string[] = [];
     const both = [
@@ -72,7 +72,7 @@ describe('gates', () => {
     expect(gates.areOpen).to.equal(true);
   });
 
-  it('let an operation on everything pass once those held now have been free', async () => {
+  it('runs a keyspace-wide operation once all current locks are released', async () => {
     const gates = new Gates();
     const body = new Deferred<void>();
     void gates.hold([1, 2], () => body);
@@ -86,7 +86,7 @@ describe('gates', () => {
     expect(begun).to.equal(true);
   });
 
-  it('open again when the body fails, and tell the holder alone', async () => {
+  it('releases the locks when the body throws, and fails only the holder', async () => {
     const gates = new Gates();
     const failed = gates.hold<void>([1], () => {
       throw new Error('in the body');

@@ -9,8 +9,8 @@ const replicas = (count: number) => fc.array(closeRecord(), { minLength: count, 
 
 const versioned = (record: Record): Buffer => versionOf(record, (bytes) => bytes);
 
-describe('get core', () => {
-  it('answers the merge of R records, whatever mix of records and versions they come as', () => {
+describe('ReadQuorumTracker', () => {
+  it('returns the merge of R replicas for any mix of full and version-only responses', () => {
     fc.assert(
       fc.property(
         replicas(3),
@@ -42,7 +42,7 @@ describe('get core', () => {
     );
   });
 
-  it('waits for R distinct members and no longer counts one that was dropped', () => {
+  it('waits for R distinct members and does not count a dropped response', () => {
     fc.assert(
       fc.property(replicas(2), ([a, b]) => {
         if (a === undefined || b === undefined) return;

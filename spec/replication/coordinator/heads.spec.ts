@@ -1,4 +1,4 @@
-/** No node acts on a layout that is gone. */
+/** Tests that no node handles a message under a retired layout. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
@@ -7,8 +7,8 @@ import { Locator } from '../../../lib/storage/records/place.ts';
 
 const place = new Locator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k'));
 
-describe('the head of a message', () => {
-  it('is refused if its layout is older, and taken if it is the same or newer', () => {
+describe('layout version in a message header', () => {
+  it('rejects an older layout and accepts the same or a newer one', () => {
     const head = (layout: number) => ({ place, layout, flushStamp: 0 });
     expect(() => refuseStale(head(2), 3)).to.throw(
       RedisError,
@@ -18,7 +18,7 @@ describe('the head of a message', () => {
     refuseStale(head(4), 3);
   });
 
-  it('is known by its sender to be stale, and only then', () => {
+  it('recognizes only a STALE response from a peer as a stale-layout error', () => {
     expect(isStale(new PeerError('refused', 'STALE this node goes by layout 3'))).to.equal(true);
     expect(isStale(new PeerError('refused', 'ERR this node is no owner'))).to.equal(false);
     expect(isStale(new PeerError('timeout', 'no answer'))).to.equal(false);

@@ -52,7 +52,7 @@ function headText({ place, layout, flushStamp }: Head) {
 }
 
 describe('peer messages', () => {
-  it('carry records with their place, the layout they go by and the flush stamp', () => {
+  it('round-trip a record with its key, layout version and flush timestamp', () => {
     fc.assert(
       fc.property(anyHead, fc.nat(3), anyRecord, (head, flags, record) => {
         const got = decodeReplicate(encodeReplicate(head, flags, record));
@@ -69,7 +69,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('carry a write among others as if it were alone', () => {
+  it('decode a batched write to the same request as a single write', () => {
     const anyWrite = fc.record({ head: anyHead, flags: fc.nat(3), record: anyRecord });
     fc.assert(
       fc.property(fc.array(anyWrite, { maxLength: 5 }), (writes) => {
@@ -83,7 +83,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('carry reads and each kind of answer', () => {
+  it('round-trip read requests and every type of read response', () => {
     fc.assert(
       fc.property(anyHead, anyBytes, anyRecord, (head, version, record) => {
         const got = decodeRead(encodeRead(head, 'compare', version));
@@ -103,7 +103,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('carry writes to their coordinator, by the layout of now, and results back', () => {
+  it('round-trip forwarded writes and their results, also after the layout version is replaced', () => {
     const anyForwarded: fc.Arbitrary<Forwarded> = fc.oneof(
       fc.record({
         op: fc.constant('update' as const),
@@ -144,7 +144,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('of any other bytes are refused, and nothing else goes wrong', () => {
+  it('fail only with CodecError or StoreError on random input', () => {
     const decoders = [
       decodeReplicate,
       decodeHint,
@@ -169,19 +169,19 @@ describe('peer messages', () => {
     );
   });
 
-  it('about a key that lies in no slot are refused', () => {
+  it('are rejected if the slot of their key is out of range', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
     const head = { place: placeOfStorageKey(storageKey), layout: 1, flushStamp: 0 };
     const body = encodeRead(head, 'record', Buffer.alloc(0));
     expect(() => decodeRead(body)).to.throw(CodecError, 'names no slot');
   });
 
-  it('of a flush take no room for a count that is only announced', () => {
+  it('do not allocate memory for a flush that declares more databases than it contains', () => {
     const body = Buffer.from('00000000000001ffffffff7f', 'hex');
     expect(() => decodeFlush(body)).to.throw(CodecError, 'too early');
   });
 
-  it('name versions that are equal exactly for equal states', () => {
+  it('use record digests that are equal exactly when the record states are equal', () => {
     const hash = (bytes: Buffer): Buffer => Buffer.from(`hashed ${bytes.toString('hex')}`);
     fc.assert(
       fc.property(anyRecord, anyRecord, (a, b) => {

@@ -1,4 +1,4 @@
-/** What members ask of each other, as bytes that may come from anywhere. */
+/** Tests the peer request handlers with raw messages. */
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
@@ -13,8 +13,8 @@ import {
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-describe('the service for peers', () => {
-  it('refuses a request about a database that names none', async () => {
+describe('PeerService', () => {
+  it('rejects a count or random-key request without a database number', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const request = { from: idOf('b'), fromHost: 'b', body: Buffer.alloc(0), ageMs: 0 };
     for (const kind of [peerKinds.count, peerKinds.randomKey]) {
@@ -24,7 +24,7 @@ describe('the service for peers', () => {
     await world.end();
   });
 
-  it('answers a trade with what it holds, also if the values are those of the request', async () => {
+  it('returns an intact merged record after the request buffer has been reused', async () => {
     const world = await SmallWorld.of(2, 'abc');
     const { parts, handlers } = world.node('a');
     const place = placeOf('k');
@@ -38,7 +38,7 @@ describe('the service for peers', () => {
     const body = encodeReplicate(writeHead(parts, place), trade, beside(2));
     const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
     const answer = handlers.get(peerKinds.replicate)?.(request);
-    // As the link does with a frame whose turn is over.
+    // The transport reuses the frame's buffer after the tick.
     body.fill(0xdd);
     const merged = decodeHeld(Buffer.from((await world.time.run(answer)) ?? ''));
     expect(merged?.vv).to.have.length(3);

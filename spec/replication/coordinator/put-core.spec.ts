@@ -1,4 +1,4 @@
-/** When a write is held by enough nodes, in each set of owners that it goes to. */
+/** Tests when a write has reached its quorum in each owner set. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { PutCore } from '../../../lib/replication/coordinator/common/put-core.ts';
@@ -8,8 +8,8 @@ function begun(core: PutCore, attempts: number): PutCore {
   return core;
 }
 
-describe('put core', () => {
-  it('is reached with W distinct nodes and never counts one node twice', () => {
+describe('WriteQuorumTracker', () => {
+  it('reaches the quorum with W distinct nodes and never counts a node twice', () => {
     const core = begun(new PutCore(2, [[0, 1, 2]]), 3);
     core.held(4, 0);
     core.held(4, 1);
@@ -18,7 +18,7 @@ describe('put core', () => {
     expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
-  it('never counts an owner and the hint kept for it as two copies', () => {
+  it('counts an owner and a hint for that owner as one copy', () => {
     const core = begun(new PutCore(2, [[0, 1, 2]]), 3);
     core.held(9, 1);
     core.held(1, 1);
@@ -27,19 +27,19 @@ describe('put core', () => {
     expect(core.state).to.equal('reached');
   });
 
-  it('is short as soon as no attempt is left that could help', () => {
+  it('reports a failed quorum as soon as no attempts are outstanding', () => {
     const core = begun(new PutCore(2, [[0, 1, 2]]), 2);
     core.missed();
     expect(core.state).to.equal('waiting');
     core.held(1, 1);
     expect(core.state).to.equal('short');
     core.attempt();
-    expect(core.state, 'a fallback is asked').to.equal('waiting');
+    expect(core.state, 'after a request to a fallback').to.equal('waiting');
     core.held(7, 2);
     expect(core.state).to.equal('reached');
   });
 
-  it('is reached exactly if W distinct nodes hold it, whatever the order of the answers', () => {
+  it('reaches the quorum if and only if W distinct nodes acknowledge, in any order', () => {
     const answers = fc.array(fc.option(fc.nat(4), { nil: undefined }), { maxLength: 10 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), answers, (w, nodes) => {
@@ -55,8 +55,8 @@ describe('put core', () => {
   });
 });
 
-describe('put core during a change of the layout', () => {
-  it('needs W in each set', () => {
+describe('WriteQuorumTracker during a layout change', () => {
+  it('requires W acknowledgements in both the old and the new owner set', () => {
     const core = begun(
       new PutCore(2, [
         [0, 1, 2],
@@ -73,7 +73,7 @@ describe('put core during a change of the layout', () => {
     expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
-  it('counts an owner of both in each, and a hint where its owner counts', () => {
+  it('counts a shared owner in both sets, and a hint only in the sets of its target', () => {
     const core = begun(
       new PutCore(2, [
         [0, 1, 2],
@@ -83,27 +83,30 @@ describe('put core during a change of the layout', () => {
     );
     core.held(9, 2);
     core.held(9, 3);
-    expect([core.state, core.acknowledged], 'one node').to.deep.equal(['waiting', 1]);
+    expect([core.state, core.acknowledged], 'two hints on one node').to.deep.equal(['waiting', 1]);
     core.held(8, 3);
-    expect([core.state, core.acknowledged], 'of no owner of both').to.deep.equal(['waiting', 1]);
+    expect([core.state, core.acknowledged], 'a hint for an owner in only one set').to.deep.equal([
+      'waiting',
+      1,
+    ]);
     core.held(1, 1);
     expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
-  it('counts the copies so far in a set that is added later', () => {
+  it('counts earlier acknowledgements toward an owner set that is added later', () => {
     const core = begun(new PutCore(2, [[0, 1, 2]]), 2);
     core.held(0, 0);
     core.held(1, 1);
     expect(core.state).to.equal('reached');
     core.add([1, 2, 3]);
-    expect([core.state, core.acknowledged], 'nobody is asked').to.deep.equal(['short', 1]);
+    expect([core.state, core.acknowledged], 'no attempt outstanding').to.deep.equal(['short', 1]);
     core.attempt();
     expect(core.state).to.equal('waiting');
     core.held(3, 3);
     expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
-  it('needs all of a set that is smaller than W', () => {
+  it('requires every owner of a set that is smaller than W', () => {
     const core = begun(new PutCore(2, [[0], [0, 1]]), 2);
     core.held(1, 1);
     expect(core.state).to.equal('waiting');
@@ -112,7 +115,7 @@ describe('put core during a change of the layout', () => {
     expect(begun(new PutCore(2, [[0]]), 0).state).to.equal('short');
   });
 
-  it('is reached exactly if distinct nodes hold W distinct shares in each set', () => {
+  it('reaches the quorum if and only if distinct nodes acknowledge for W distinct owners in each set', () => {
     const anySet = fc.uniqueArray(fc.nat(5), { minLength: 1, maxLength: 3 });
     const anyCopy = fc.tuple(fc.nat(7), fc.nat(5));
     const any = fc.record({

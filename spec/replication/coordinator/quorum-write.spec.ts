@@ -11,7 +11,7 @@ function written(text: string): Record {
 }
 
 describe('a read-modify-write', () => {
-  it('tells its client nothing, by an answer or an error, that W nodes do not hold', async () => {
+  it('replicates the value that it read to W nodes before returning an error that reveals it', async () => {
     const place = placeOf('k', 0);
     const update = { kind: 'increment', by: 1n } as const;
     for (const [text, told] of [
@@ -38,13 +38,13 @@ describe('a read-modify-write', () => {
   });
 });
 
-describe('actors that the owners of a key forget', () => {
+describe('actors trimmed from a version vector', () => {
   const place = placeOf('k', 0);
   const past = [1, 2, 3].map((actor) => ({ actor, stamp: 1 }));
   const dot = { actor: 4, stamp: 1 };
   const record = { vv: [...past, dot], siblings: [plainSibling(dot, Buffer.from('1'))] };
 
-  it('do not come back by a write that has read them from another owner', async () => {
+  it('are not reintroduced by a write that reads them from another owner', async () => {
     const world = await SmallWorld.of(1, 'abc');
     for (const node of world.nodes.values()) await node.absorb(place, record);
     const { operations, rig } = world.node('a');
@@ -60,7 +60,7 @@ describe('actors that the owners of a key forget', () => {
 });
 
 describe('a plain SET', () => {
-  it('replaces what others hold, but not what was certainly written later', async () => {
+  it('supersedes an unseen value unless that value is newer by more than the clock skew', async () => {
     const place = placeOf('k', 0);
     const update = { kind: 'set', bytes: Buffer.from('mine'), expireAtMs: 0 } as const;
     for (const [laterMs, kept] of [
@@ -81,7 +81,7 @@ describe('a plain SET', () => {
     }
   });
 
-  it('is not written over that any more by a node that has stood still since it began', async () => {
+  it('skips the second round and returns UNCERTAIN if the coordinator has stalled', async () => {
     const place = placeOf('k', 0);
     const world = await SmallWorld.of(1, 'abc');
     const dot = { actor: 1, stamp: stampOf(world.time.wallMs + 5) + 1 };
@@ -103,8 +103,8 @@ describe('a plain SET', () => {
   });
 });
 
-describe('plain writes of one key', () => {
-  it('are decided in the order in which they came, though only the first had to wait', async () => {
+describe('plain writes to the same key', () => {
+  it('execute in arrival order even when only the first has to wait', async () => {
     const place = placeOf('k', 0);
     const world = await SmallWorld.of(1, 'abc');
     const { operations, parts } = world.node('a');

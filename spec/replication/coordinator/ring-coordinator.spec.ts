@@ -7,12 +7,12 @@ const key = Buffer.from('k');
 const set = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
 const increment = { kind: 'increment', by: 1n } as const;
 
-describe('a write of a client', () => {
+describe('RingCoordinator', () => {
   for (const [what, update] of [
     ['a plain SET', set],
     ['an increment', increment],
   ] as const) {
-    it(`is decided by no node that is about to hand over: ${what}`, async () => {
+    it(`delays ${what} while the coordinator is about to step down`, async () => {
       const world = await SmallWorld.of(1, 'abc');
       const { slot } = world.node('a').parts.locator.locate(0, key);
       const decides = ({ parts: { ring } }: SmallNode) => ring.coordinatorOf(slot) === ring.self;

@@ -23,8 +23,8 @@ async function shown(world: SmallWorld, name: string): Promise<readonly string[]
   return keys.sort();
 }
 
-describe('a scan over the ring', () => {
-  it('shows what the owners hold, before, during and after a change', async () => {
+describe('ring-wide SCAN', () => {
+  it('returns all keys before, during and after a layout change', async () => {
     const world = await SmallWorld.of(1, 'abc', { n: 2, w: 2 });
     for (const place of places) {
       for (const node of world.nodes.values()) {
@@ -56,7 +56,7 @@ describe('a scan over the ring', () => {
     await world.end();
   });
 
-  it('counts no entry of a member that does not own the slot', async () => {
+  it('ignores entries from a member that does not own the slot', async () => {
     const world = await SmallWorld.of(2, 'abcd', { n: 2, w: 2 });
     const held = places.filter((place) => !world.node('a').owns(place));
     for (const place of held) {
@@ -64,7 +64,7 @@ describe('a scan over the ring', () => {
       for (const node of world.nodes.values()) {
         if (node.owns(place)) await node.absorb(place, deleted);
       }
-      // What it has not given up yet; newer than all that the owners know.
+      // A leftover record that the non-owner has not dropped, newer than anything on the owners.
       const wild = { ...siblingOf({ actor: 2, stamp: 9 }), kind: 1 as const, expireAtMs: 0 };
       await world.node('a').absorb(place, put(emptyRecord, [], { ...wild, order: 9 }));
     }

@@ -1,8 +1,8 @@
-/** Which writes of peers a node leaves to another one. */
+/** Tests which forwarded writes a node rejects so that another node coordinates them. */
 import { expect } from 'chai';
 import { refuseElsewhere } from '../../../lib/replication/coordinator/common/routes.ts';
 
-describe('a write that a peer has sent', () => {
+describe('admission of forwarded writes', () => {
   for (const [isServing, isNew, heldMs, isTaken] of [
     [true, true, 0, true],
     [true, false, 0, true],
@@ -10,10 +10,10 @@ describe('a write that a peer has sent', () => {
     [false, false, 0, false],
     [true, true, 700, false],
   ] as const) {
-    const when = isServing ? 'a node that coordinates' : 'a node that does not coordinate yet';
-    const which = isNew ? '' : ' from one of the first release, which would not wait,';
-    const late = heldMs > 0 ? ' after a standstill' : '';
-    it(`${when}${which} ${isTaken ? 'takes' : 'refuses'} it${late}`, () => {
+    const when = isServing ? 'an active coordinator' : 'a node that is not coordinating yet';
+    const which = isNew ? '' : ' with a peer on release 5394cea';
+    const late = heldMs > 0 ? ' that was delayed by a stall' : '';
+    it(`${when}${which} ${isTaken ? 'accepts' : 'rejects'} a forwarded write${late}`, () => {
       const ring = { self: 0, numberOf: () => 1, can: () => isNew };
       const succession = { isServingSoon: isServing, isElsewhere: (ms = 0) => ms > 600 };
       const take = (): void => refuseElsewhere({ ring, succession }, { from: 'b', heldMs });

@@ -1,6 +1,7 @@
 /**
- * A few nodes with storage, layouts and handlers, and a network that is nothing but calls: for what
- * moves records from one to another. Layouts are given to them; nobody gossips or votes.
+ * A harness for testing replication and data movement. It runs a few nodes with storage, layouts
+ * and peer handlers, connected by direct calls. Tests assign the layouts; there is no gossip or
+ * consensus.
  */
 
 import { emptyBytes } from '../../../lib/base/bytes.ts';
@@ -54,7 +55,7 @@ const ringKey = Buffer.alloc(32, 7);
 const wayMs = 1;
 const pingMs = 100;
 
-/** The id of a node, whose name is one hex digit. */
+/** Returns the id of the node whose name is the given hex digit. */
 export function idOf(name: string): PeerId {
   return name.repeat(40);
 }
@@ -76,11 +77,11 @@ export class SmallWorld {
   readonly w: number;
   readonly nodes = new Map<PeerId, SmallNode>();
   readonly down = new Set<PeerId>();
-  /** Members that answer more slowly. */
+  /** Members reported as having higher latency. */
   readonly far = new Set<PeerId>();
-  /** How far the clocks of its members may be apart. */
+  /** Maximum clock skew between members. */
   spreadMs = 10;
-  /** Requests that were handled, by kind. */
+  /** A log of all handled requests. */
   readonly handled: [from: PeerId, to: PeerId, kind: number][] = [];
 
   private constructor(seed: number, quorum: { n: number; w: number }) {
@@ -90,7 +91,7 @@ export class SmallWorld {
     this.time.timers().every(pingMs, () => this.#pingAll());
   }
 
-  /** Members of the first layout, at rest. */
+  /** Creates a stable ring with one member for each character of `names`. */
   static async of(seed: number, names: string, quorum = { n: 3, w: 2 }): Promise<SmallWorld> {
     const world = new SmallWorld(seed, quorum);
     const layout = firstLayout([...names].map(candidate), partitions, quorum.n);
@@ -100,11 +101,11 @@ export class SmallWorld {
 
   node(name: string): SmallNode {
     const node = this.nodes.get(idOf(name));
-    if (node === undefined) throw new Error(`there is no node ${name}`);
+    if (node === undefined) throw new Error(`unknown node ${name}`);
     return node;
   }
 
-  /** A node that knows the ring and owns nothing. */
+  /** Starts a node that knows the layout but owns no partitions. */
   async come(name: string): Promise<void> {
     const [any] = this.nodes.values();
     if (any === undefined) throw new Error('the ring is empty');
@@ -117,7 +118,7 @@ export class SmallWorld {
     return nextLayout(newest[0] as Layout, changes, this.n);
   }
 
-  /** These nodes hear that it was agreed; all of those that are there, if none is named. */
+  /** Makes the named nodes adopt `layout`, or all nodes if `names` is omitted. */
   async adopt(layout: Layout, names?: string): Promise<void> {
     const members = layout.members.map(memberOf);
     for (const node of this.nodes.values()) {
@@ -127,10 +128,10 @@ export class SmallWorld {
     }
   }
 
-  /** Until it is true; fails if that takes long. */
+  /** Advances time until `condition` is true. Throws after `withinMs`. */
   async until(isSo: () => boolean, withinMs = 60_000): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += pingMs) {
-      if (waitedMs > withinMs) throw new Error('it has not come to be');
+      if (waitedMs > withinMs) throw new Error('timed out waiting for the condition');
       await this.time.advance(pingMs);
     }
   }
@@ -141,7 +142,7 @@ export class SmallWorld {
     );
   }
 
-  /** All that the nodes hold of a key, merged. */
+  /** Returns the merge of all nodes' records for a key. */
   async wholeOf(place: Place): Promise<Record> {
     let whole = emptyRecord;
     for (const { rig } of this.nodes.values()) {
@@ -164,7 +165,7 @@ export class SmallWorld {
     this.nodes.set(idOf(name), new SmallNode(this, name, rig, layout));
   }
 
-  /** Everybody tells everybody how far it is. */
+  /** Exchanges layout change progress among all nodes that are up. */
   #pingAll(): void {
     const there = [...this.nodes.values()].filter(({ id }) => !this.down.has(id));
     for (const { topology, id } of there) {
@@ -324,7 +325,7 @@ export class SmallNode {
     return this.rig.run(this.rig.replica.absorb(place, record));
   }
 
-  /** Keys of all that is stored. */
+  /** Returns the storage keys of all records on this node. */
   async stored(): Promise<readonly Buffer[]> {
     const pages = new RecordPages(this.rig.replica, this.rig.store);
     const slots = { from: 0, to: slotCount };
@@ -333,7 +334,7 @@ export class SmallNode {
   }
 }
 
-/** Calls that take a moment each way, and fail where one of the two is down. */
+/** Creates a transport with a fixed one-way latency. Calls fail if either node is down. */
 function transportOf(world: SmallWorld, node: SmallNode): Transport {
   const timers = world.time.timers();
   const isCut = (peer: PeerId): boolean => world.down.has(node.id) || world.down.has(peer);
@@ -386,7 +387,7 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
   };
 }
 
-/** The request's bytes are borrowed for the turn. */
+/** Calls the handler, then overwrites the request buffer, which is valid for only one tick. */
 function served(handler: Handler, request: Request): ReturnType<Handler> {
   const answer = handler(request);
   request.body.fill(0xdd);

@@ -14,7 +14,10 @@ const of = (max: number): Throttle => {
   });
 };
 
-/** How many operations of a thousand clients are under way, if each takes so long. */
+/**
+ * Runs 1,000 clients and returns the steady-state concurrency, given latency as a function of
+ * concurrency.
+ */
 async function openWith(millisOf: (open: number) => number): Promise<number> {
   const time = new VirtualTime(1);
   const throttle = new Throttle(time.system().clock, {
@@ -43,15 +46,15 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
   return open;
 }
 
-describe('throttle', () => {
-  it('lets as many begin as are over soon', async () => {
+describe('Throttle', () => {
+  it('adapts the concurrency limit to the observed latency', async () => {
     expect(await openWith(() => 20)).to.equal(500);
-    expect(await openWith(() => 200), 'far away').to.equal(500);
+    expect(await openWith(() => 200), 'high but constant latency').to.equal(500);
     expect(await openWith((open) => 1 + open), 'a busy ring').to.be.within(90, 300);
-    expect(await openWith((open) => 1 + open * 10), 'one that can hardly do any').to.equal(32);
+    expect(await openWith((open) => 1 + open * 10), 'an overloaded ring').to.equal(32);
   });
 
-  it('begins no more than it may, and the rest in their order', async () => {
+  it('starts operations up to the limit and queues the rest in order', async () => {
     const throttle = of(2);
     const begun: string[] = [];
     const work = new Map(['a', 'b', 'c', 'd'].map((name) => [name, new Deferred<string>()]));
@@ -65,7 +68,11 @@ describe('throttle', () => {
     work.get('b')?.settle('of b');
     expect(begun).to.deep.equal(['a', 'b', 'c']);
     work.get('a')?.fail(new Error('a failed'));
-    expect(begun, 'in the turn in which it may begin anew').to.deep.equal(['a', 'b', 'c']);
+    expect(begun, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
+      'a',
+      'b',
+      'c',
+    ]);
     await Promise.resolve();
     expect(begun).to.deep.equal(['a', 'b', 'c', 'd']);
     for (const answer of work.values()) answer.settle('later');
@@ -76,7 +83,7 @@ describe('throttle', () => {
     });
   });
 
-  it('goes on after one that answers at once or throws', async () => {
+  it('frees capacity when an operation returns or throws synchronously', async () => {
     const throttle = of(1);
     expect(await throttle.run(0, () => 'at once')).to.equal('at once');
     const thrown = throttle.run<string>(0, () => {
@@ -86,7 +93,7 @@ describe('throttle', () => {
     expect(await throttle.run(0, () => 'next')).to.equal('next');
   });
 
-  it('begins any number that are over at once', async () => {
+  it('drains a long queue of synchronous operations without overflowing the stack', async () => {
     const throttle = of(1);
     const first = new Deferred<void>();
     void throttle.run(0, () => first);
@@ -102,8 +109,8 @@ describe('throttle', () => {
   });
 });
 
-describe('an operation that has had its turn and could not use it', () => {
-  it('gets the next room before those that wait for the first time, the earliest first', () => {
+describe('requeued operations in the throttle', () => {
+  it('are admitted in their original order, ahead of new operations', () => {
     const throttle = of(1);
     const open = new Deferred<void>();
     void throttle.run(0, () => open);

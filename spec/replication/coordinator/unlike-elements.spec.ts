@@ -13,11 +13,11 @@ const recordOf = (stamp: number): Record => {
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${stamp}`))] };
 };
 
-describe('the elements that another owner holds in another state', () => {
-  it('are exactly those of its page whose record is not the one that lies here', async () => {
+describe('findDifferingElements', () => {
+  it('returns exactly the elements of a page that are missing or different locally', async () => {
     const time = new VirtualTime(1);
     const rig = await ReplicaRig.started(0, time);
-    // By name, the stamp of the last write; 0: there is none.
+    // The timestamp of each element's last write, or 0 if the element is absent.
     const stamps = fc.array(fc.nat({ max: 2 }), { minLength: 1, maxLength: 40 });
     let tried = 0;
     await fc.assert(

@@ -14,7 +14,7 @@ const [value] = fc.sample(
 );
 const record: Record = value ?? { vv: [], siblings: [] };
 
-/** Where each write is kept: by as many owners as W asks. */
+/** Stores each record on only W of its owners. */
 async function writeSome(world: SmallWorld, records: readonly Record[]): Promise<readonly Place[]> {
   const places = records.map((_, index) => placeOf(`k${index % 20}`, index % 3));
   for (const [index, place] of places.entries()) {
@@ -27,8 +27,8 @@ async function writeSome(world: SmallWorld, records: readonly Record[]): Promise
   return places;
 }
 
-describe('filling', () => {
-  it('gives every new owner all that the old ones hold', async () => {
+describe('partition bootstrap', () => {
+  it('gives a new owner every write that any old owner has', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
@@ -59,7 +59,7 @@ describe('filling', () => {
     );
   });
 
-  it('asks enough of the old owners, and waits for them if it must', async () => {
+  it('waits until N - W + 1 old owners are available', async () => {
     const world = await SmallWorld.of(1, 'abc');
     await writeSome(world, [record]);
     await world.come('d');
@@ -70,7 +70,7 @@ describe('filling', () => {
     await world.time.advance(5000);
     expect(topology.pending).not.to.deep.equal([]);
     expect(topology.trackers.complete).to.equal(1);
-    // The others are told when they are back; one that has not adopted the layout is no source.
+    // A node that comes back cannot serve as a source until it has adopted the new layout.
     world.down.delete(idOf('b'));
     await world.time.advance(5000);
     expect(topology.pending).not.to.deep.equal([]);
@@ -83,9 +83,9 @@ describe('filling', () => {
     await world.end();
   });
 
-  it('waits a moment for an owner that is up: it may hold more than a quorum does', async () => {
+  it('initially waits for every live old owner, since one may hold writes that the others lack', async () => {
     const world = await SmallWorld.of(2, 'abc');
-    // Acknowledged with the help of a hint: only this owner holds it.
+    // The write reached W through a hint, so only this owner has it.
     const place = placeOf('sloppy');
     await world.node('c').absorb(place, record);
     await world.come('d');
@@ -100,7 +100,7 @@ describe('filling', () => {
     await world.end();
   });
 
-  it('goes on where it was when an old owner has been silent for a moment', async () => {
+  it('resumes a transfer at the same page after the source was briefly unreachable', async () => {
     const world = await SmallWorld.of(4, 'a', { n: 3, w: 1 });
     const old = world.node('a');
     const places = Array.from({ length: 1500 }, (_, index) => placeOf(`{one}${index}`));
@@ -121,7 +121,7 @@ describe('filling', () => {
     await world.end();
   });
 
-  it('gets from each old owner only what the ones before it did not have', async () => {
+  it('skips slots that an earlier source has already transferred', async () => {
     const pagesFor = async (count: number): Promise<number> => {
       const world = await SmallWorld.of(5, 'abc');
       for (let index = 0; index < count; index += 1) {
@@ -138,7 +138,7 @@ describe('filling', () => {
     expect((await pagesFor(5 * rowsEach - 1)) - (await pagesFor(0))).to.equal(4);
   });
 
-  it('fills again after a failed disk what was not noted as filled', async () => {
+  it('copies unfinished partitions again after a disk write fails', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 3, w: 2 });
     const places = await writeSome(world, fc.sample(full, { numRuns: 30, seed: 3 }));
     await world.come('d');

@@ -16,7 +16,7 @@ const records = fc.sample(
 const recordOf = (place: Place): Record => records[places.indexOf(place)] as Record;
 const kinds: readonly HintKind[] = ['load-bearing', 'courtesy'];
 
-/** Hints at `holder` for all that `target` owns. */
+/** Stores a hint on `holder` for every test key that `target` owns. */
 async function keepHints(world: SmallWorld, holder: string, target: string): Promise<Place[]> {
   const owned = places.filter((place) => world.node(target).owns(place));
   const { rig } = world.node(holder);
@@ -38,8 +38,8 @@ async function heldByAllOwners(world: SmallWorld, kept: readonly Place[]): Promi
   }
 }
 
-describe('hints', () => {
-  it('go to their target alone while it owns the key', async () => {
+describe('hinted handoff', () => {
+  it('delivers a hint only to its target while the target owns the key', async () => {
     const world = await SmallWorld.of(1, 'abcd', { n: 2, w: 2 });
     world.down.add(idOf('b'));
     const kept = await keepHints(world, 'a', 'b');
@@ -59,11 +59,11 @@ describe('hints', () => {
   });
 
   const changes: { readonly [what: string]: Change } = {
-    'was given up': { kind: 'remove', id: idOf('b') },
+    'was removed': { kind: 'remove', id: idOf('b') },
     'has left': { kind: 'leave', id: idOf('b') },
   };
   for (const [what, change] of Object.entries(changes)) {
-    it(`go to all owners when their target ${what}`, async () => {
+    it(`delivers hints to all owners when their target ${what}`, async () => {
       const world = await SmallWorld.of(2, 'abcde');
       world.down.add(idOf('b'));
       const kept = await keepHints(world, 'a', 'b');
@@ -81,7 +81,7 @@ describe('hints', () => {
     });
   }
 
-  it('go to the owners of those keys that their target has lost', async () => {
+  it('redirects hints to the current owners when their target no longer owns the key', async () => {
     const world = await SmallWorld.of(3, 'abc', { n: 2, w: 2 });
     await world.come('d');
     const before = places.filter((place) => world.node('b').owns(place));
@@ -99,7 +99,7 @@ describe('hints', () => {
     for (const place of lost) await keep(place);
     await world.until(() => rig.hints.pending === kept.length);
     await heldByAllOwners(world, lost);
-    // One that comes after the search is found when its target is back.
+    // A stray hint stored after the search is found when its target comes back up.
     await keep(late);
     await world.time.advance(20_000);
     expect(rig.hints.pending).to.equal(kept.length + 1);
@@ -109,7 +109,7 @@ describe('hints', () => {
     await world.end();
   });
 
-  it('of a node for itself go to all owners, with this node among them', async () => {
+  it('delivers hints that a node holds for itself to all owners, including that node', async () => {
     const world = await SmallWorld.of(5, 'abcd');
     const kept = await keepHints(world, 'a', 'a');
     const { hints } = world.node('a').rig;
@@ -118,7 +118,7 @@ describe('hints', () => {
     await world.end();
   });
 
-  it('astray wait for the last of the owners', async () => {
+  it('keeps a redirected hint until every owner has received it', async () => {
     const world = await SmallWorld.of(4, 'abcde');
     world.down.add(idOf('b'));
     const kept = await keepHints(world, 'a', 'b');

@@ -4,8 +4,8 @@ import { idOf, join, SmallWorld } from '../coordinator/small-world.ts';
 
 const needs = { w: 2, r: 2 };
 
-describe('writes while others join', () => {
-  it('go on at once although the new members are still starting', async () => {
+describe('writes while nodes are joining', () => {
+  it('complete without delay while the new members are still starting', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const layout = world.next(join('d'), join('e'));
     for (const name of 'de') {

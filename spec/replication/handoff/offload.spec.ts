@@ -20,8 +20,8 @@ async function spread(nodes: readonly SmallNode[], seed: number): Promise<Map<st
   return written;
 }
 
-describe('an old owner', () => {
-  it('gives up what it owns no more, once all owners have it', async () => {
+describe('partition cleanup on a former owner', () => {
+  it('drops records that the node no longer owns once all owners have them', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const nodes = ['a', 'b', 'c'].map((name) => world.node(name));
     const written = await spread(nodes, 1);
@@ -39,7 +39,7 @@ describe('an old owner', () => {
     await world.end();
   });
 
-  it('keeps it while one of them is down, and troubles no other node', async () => {
+  it('keeps an unowned record while one of its owners is down, and hands it off afterwards', async () => {
     const world = await SmallWorld.of(2, 'abcd');
     await spread([...world.nodes.values()], 2);
     const stray = places.find((place) => !world.node('a').owns(place)) as Place;
@@ -51,7 +51,7 @@ describe('an old owner', () => {
       { numRuns: 1, seed: 5 },
     );
     world.down.add(idOf(owner));
-    // A write that was late: no other node has it.
+    // A delayed write that no other node has.
     await a.absorb(stray, record as Record);
     await world.time.advance(70_000);
     expect((await a.read(stray)).vv).to.deep.equal(record?.vv);
@@ -69,13 +69,13 @@ describe('an old owner', () => {
     await world.end();
   });
 
-  it('drops nothing while a change is under way, though it own it in neither layout', async () => {
+  it('drops nothing during a layout change, even records that the node owns in neither layout', async () => {
     const world = await SmallWorld.of(3, 'abcd');
     const nodes = ['a', 'b', 'c', 'd'].map((name) => world.node(name));
     await spread(nodes, 3);
     const before = await Promise.all(nodes.map((node) => node.stored()));
     await world.come('e');
-    // One old owner hears of it late, so the change is not over.
+    // One old owner has not adopted the layout, so the change cannot complete.
     await world.adopt(world.next(join('e')), 'abce');
     const a = world.node('a');
     const stray = places.find((place) => !a.owns(place)) as Place;
@@ -89,7 +89,7 @@ describe('an old owner', () => {
     await world.end();
   });
 
-  it('is left with nothing when it leaves', async () => {
+  it('drops all records when the node leaves the ring', async () => {
     const world = await SmallWorld.of(4, 'abcd');
     const written = await spread([...world.nodes.values()], 4);
     await world.adopt(world.next({ kind: 'leave', id: idOf('d') }));
@@ -103,7 +103,7 @@ describe('an old owner', () => {
     await world.end();
   });
 
-  it('sends on what a flush has left, and nothing of what it has hidden', async () => {
+  it('does not transfer records hidden by a flush', async () => {
     const world = await SmallWorld.of(5, 'abc');
     const nodes = ['a', 'b', 'c'].map((name) => world.node(name));
     await spread(nodes, 5);

@@ -39,8 +39,8 @@ function plain({ flushStamps, next, records }: TransferPage) {
   };
 }
 
-describe('the messages of a transfer', () => {
-  it('come out as they went in', () => {
+describe('transfer messages', () => {
+  it('round-trip requests and pages', () => {
     fc.assert(
       fc.property(somePage, (page) => {
         expect(plain(decodePage(encodePage(page)))).to.deep.equal(plain(page));
@@ -64,7 +64,7 @@ describe('the messages of a transfer', () => {
     );
   });
 
-  it('are refused when they end early', () => {
+  it('are rejected if they are truncated or have an invalid slot range', () => {
     fc.assert(
       fc.property(somePage, fc.nat(), (page, cut) => {
         const bytes = encodePage(page);
@@ -82,7 +82,7 @@ describe('the messages of a transfer', () => {
   });
 });
 
-describe('an owner that is asked for its records', () => {
+describe('TransferService', () => {
   const [record] = fc.sample(
     closeRecord().filter(({ siblings }) => siblings.length > 0),
     { numRuns: 1, seed: 1 },
@@ -103,7 +103,7 @@ describe('an owner that is asked for its records', () => {
     );
   }
 
-  it('waits until it has adopted the layout, and answers with its flushes', async () => {
+  it('serves records and flush timestamps only after adopting the requested layout', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const a = world.node('a');
     await a.absorb(placeOf('k', 1), record ?? { vv: [], siblings: [] });
@@ -117,7 +117,7 @@ describe('an owner that is asked for its records', () => {
     await world.end();
   });
 
-  it('refuses strangers, and for slots that it does not own in the oldest layout', async () => {
+  it('rejects non-members, and slots that it does not own in the oldest layout', async () => {
     const world = await SmallWorld.of(1, 'ab', { n: 1, w: 1 });
     await world.come('d');
     expect(await failure(ask(world, 'a', 1))).to.equal('ERR you are no member of layout 1');

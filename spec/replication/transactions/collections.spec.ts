@@ -1,4 +1,4 @@
-/** The elements of a key over the real replica and a simulated disk. */
+/** Tests collections on a real replica with a simulated disk. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
@@ -37,7 +37,7 @@ class Carts extends LocalBench {
     await this.rig.run(this.rig.replica.flush([0]));
   }
 
-  /** The next two: as the sweeper does behind clients. */
+  /** This method and the next do the sweeper's background work. */
   async removeFlushed(): Promise<void> {
     const { replica, store } = this.rig;
     await this.rig.run(removeFlushed(replica, store, true, () => false));
@@ -63,21 +63,21 @@ function many(count: number, text = 'v'): Record<string, string> {
   return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
 }
 
-describe('elements of a key', () => {
+describe('collection elements', () => {
   let carts: Carts;
   beforeEach(async () => {
     carts = new Carts(await ReplicaRig.started(1));
   });
   afterEach(() => carts.rig.end());
 
-  it('are there after a crash, each as it was acknowledged', async () => {
+  it('keep their acknowledged values after a power failure', async () => {
     expect(await carts.put(many(300))).to.equal(300);
     expect(await carts.put({ f7: 'new', more: 'x' })).to.equal(301);
     await carts.rig.crash('power');
     expect(await carts.shown()).to.deep.equal({ ...many(300), f7: 'new', more: 'x' });
   });
 
-  it('go with one write, and their rows behind it', async () => {
+  it('are deleted with a single write, and their rows are reclaimed later', async () => {
     await carts.put(many(600));
     const { batches } = carts.rig.store;
     await carts.delete();
@@ -88,7 +88,7 @@ describe('elements of a key', () => {
     expect(carts.rig.store.records).to.equal(1);
   });
 
-  it('do not come back with a new life of their key, whenever their rows go', async () => {
+  it('do not reappear when their key is recreated, before or after their rows are reclaimed', async () => {
     await carts.put(many(600, 'old'));
     await carts.delete();
     await carts.put({ f3: 'new' });
@@ -99,7 +99,7 @@ describe('elements of a key', () => {
     expect(await carts.shown()).to.deep.equal({ f3: 'new' });
   });
 
-  it('are not looked for on the disk when their key is filled again after a flush', async () => {
+  it('are not scanned for on disk when their key is recreated after a flush', async () => {
     for (const isRemoved of [false, true]) {
       await carts.put(many(5, 'old'));
       await carts.flush();
@@ -118,7 +118,7 @@ describe('elements of a key', () => {
     }
   });
 
-  it('are those since the last flush, whatever is in memory', async () => {
+  it('match a model after any sequence of writes, deletes, flushes, sweeps and crashes', async () => {
     const field = fc.constantFrom('a', 'b', 'c');
     const step = fc.oneof(
       { weight: 4, arbitrary: field.map((name) => ({ name })) },
@@ -143,7 +143,7 @@ describe('elements of a key', () => {
     );
   });
 
-  it('stay with a unit while it needs room for others, however little there is', async () => {
+  it('remain usable by a transaction that evicts them by opening other collections', async () => {
     await carts.put({ a: '1' });
     const { collections } = carts.rig.replica.elements;
     const others = Object.keys(many(1000));
@@ -158,7 +158,7 @@ describe('elements of a key', () => {
     expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
   });
 
-  it('of many keys are in memory together for a unit that needs them', async () => {
+  it('are loaded together for a transaction that needs many large collections', async () => {
     const names = Array.from({ length: 9 }, (_, at) => `large ${at}`);
     const large = 'v'.repeat(200_000);
     const sizes = (fills: boolean): Promise<readonly number[]> =>
@@ -176,7 +176,7 @@ describe('elements of a key', () => {
     expect(await sizes(false)).to.deep.equal(names.map(() => 1));
   });
 
-  it('are put in order before there are many', async () => {
+  it('are sorted before a sorted set grows large', async () => {
     const { rank } = Elements.prototype;
     const sizes: number[] = [];
     Elements.prototype.rank = function (order) {
@@ -197,7 +197,7 @@ describe('elements of a key', () => {
     expect(Math.max(...sizes)).to.be.at.most(10_000);
   });
 
-  it('change back in memory when their unit fails', async () => {
+  it('are rolled back in memory when their transaction fails', async () => {
     await carts.put({ a: '1', b: '2' });
     const failing = async (): Promise<void> =>
       carts.unit(['cart'], (unit) => {
@@ -215,7 +215,7 @@ describe('elements of a key', () => {
     expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
   });
 
-  it('are no keys: counts and scans show their key alone', async () => {
+  it('do not appear as keys in counts and scans', async () => {
     await carts.put(many(50));
     expect(await carts.rig.run(carts.coordinator.counts(0))).to.deep.equal({ keys: 1, expires: 0 });
     const page = await carts.rig.run(carts.coordinator.scan(0, 0n, 1000));

@@ -1,6 +1,6 @@
 /**
- * Two owners of a key that do not hear each other for a while. A collection that one of them has
- * filled with crates must come to what it would if each element had been written by itself.
+ * Tests two owners separated by a network partition. A collection written as a snapshot must
+ * converge to the same state as if each element had been written individually.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -25,7 +25,7 @@ const key = Buffer.from('cart');
 const farMs = 2 ** 42;
 
 class Owner extends LocalBench {
-  /** Another node may have what this one removes. */
+  /** The other owner may hold copies of elements that this node removes. */
   protected override readonly isSole = false;
 
   cart<T>(body: (unit: Unit) => T): Promise<T> {
@@ -75,7 +75,7 @@ class Owner extends LocalBench {
     await this.cart((unit) => unit.revive(0, key));
   }
 
-  /** As `hear`, but the key is not made anew yet for what a delete has not seen. */
+  /** Like `syncFrom`, but does not recreate a deleted key for elements that survived the delete. */
   async take({ rig }: Owner): Promise<void> {
     const cursor = rig.store.cursor(dataRange());
     const rows = await this.rig.run(cursor.next(1000));
@@ -144,8 +144,8 @@ async function play(steps: readonly Step[], inCrates: boolean): Promise<readonly
   return shown;
 }
 
-describe('a collection in crates, at two owners that are apart', () => {
-  it('comes to what it would if each element had been written by itself', async () => {
+describe('a collection snapshot during a network partition', () => {
+  it('converges to the same state as individually written elements', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 14 }), async (steps) => {
         expect(await play(steps, true)).to.deep.equal(await play(steps, false));
@@ -155,7 +155,7 @@ describe('a collection in crates, at two owners that are apart', () => {
   });
 });
 
-describe('elements that a delete at another owner has not seen', () => {
+describe('elements added concurrently with a delete on another owner', () => {
   let owners: readonly [Owner, Owner];
   beforeEach(async () => {
     const time = new VirtualTime(1);
@@ -174,7 +174,7 @@ describe('elements that a delete at another owner has not seen', () => {
     for (const owner of owners) await owner.rig.end();
   });
 
-  it('are deleted with their key by the unit that sees them', async () => {
+  it('are removed by a delete in a transaction that has read them', async () => {
     const [here] = owners;
     const deleted = await here.cart((unit) => {
       const names = [...unit.elements(0, key, 'hash')].map(({ name }) => name);
@@ -185,7 +185,7 @@ describe('elements that a delete at another owner has not seen', () => {
     expect(await here.shown()).to.deep.equal({});
   });
 
-  it('make their key exist for the unit that sees them', async () => {
+  it('make their key exist in a transaction that has read them', async () => {
     const [here] = owners;
     const kind = await here.cart((unit) => {
       expect(unit.elements(0, key, 'hash').size).to.equal(1);

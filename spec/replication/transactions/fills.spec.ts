@@ -1,4 +1,7 @@
-/** Collections that were stored in crates and are changed, over the real replica and its disk. */
+/**
+ * Tests changes to collections stored as chunked snapshots, on a real replica with a simulated
+ * disk.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { fillNow } from '../../../lib/commands/collections/filling.ts';
@@ -33,7 +36,10 @@ class Carts extends LocalBench {
     await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
   }
 
-  /** Stores crates ahead; what this returns puts them in force, and tells whether it could. */
+  /**
+   * Stores a snapshot's chunks. Returns a function that installs the snapshot and reports whether
+   * it succeeded.
+   */
   async prepare(fields: Fields): Promise<() => Promise<boolean>> {
     const fill = await this.cart((unit) => unit.elements(0, key, 'hash').newFill());
     const writer = new CrateWriter(elementKinds.hash);
@@ -61,7 +67,7 @@ class Carts extends LocalBench {
     });
   }
 
-  /** As the sweeper does behind clients. */
+  /** Does the sweeper's background work. */
   async removeDead(): Promise<void> {
     const dead = new DeadElements(
       this.rig.replica,
@@ -78,14 +84,14 @@ function many(count: number, text = 'v'): Fields {
   return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
 }
 
-describe('a collection that was stored in crates', () => {
+describe('a collection snapshot', () => {
   let carts: Carts;
   beforeEach(async () => {
     carts = new Carts(await ReplicaRig.started(1));
   });
   afterEach(() => carts.rig.end());
 
-  it('is there after a crash, with what has been changed since', async () => {
+  it('survives a crash together with later changes', async () => {
     await carts.fill(many(9000));
     expect(carts.rig.store.records).to.be.below(10);
     await carts.set('f7', 'new');
@@ -98,7 +104,7 @@ describe('a collection that was stored in crates', () => {
     expect(await carts.shown()).to.deep.equal(changed);
   });
 
-  it('does not show before it is put in force, whatever becomes of the one before', async () => {
+  it('is invisible until installed, and survives the deletion of the previous collection', async () => {
     await carts.set('old', '1');
     const use = await carts.prepare(many(3000));
     expect(await carts.shown()).to.deep.equal({ old: '1' });
@@ -112,7 +118,7 @@ describe('a collection that was stored in crates', () => {
     expect(await carts.shown()).to.deep.equal(many(3000));
   });
 
-  it('is read whole while a row of an earlier one is being deleted', async () => {
+  it('loads completely while a row of the previous generation is being deleted', async () => {
     await carts.set('f1', 'old');
     await carts.fill(many(3));
     const { elements, upkeep } = carts.rig.replica;
@@ -123,7 +129,7 @@ describe('a collection that was stored in crates', () => {
     await carts.rig.run(deleted);
   });
 
-  it('is read whole while it is being stored', async () => {
+  it('loads completely while its commit is in flight', async () => {
     await carts.set('old', '1');
     await carts.delete();
     const stored = carts.unit(['cart'], (unit) =>
@@ -134,7 +140,7 @@ describe('a collection that was stored in crates', () => {
     await carts.rig.run(stored);
   });
 
-  it('is not put in force once a later one has been, or a flush', async () => {
+  it('cannot be installed after a newer snapshot or a flush', async () => {
     const use = await carts.prepare(many(10));
     await carts.fill(many(20));
     await carts.delete();
@@ -144,7 +150,7 @@ describe('a collection that was stored in crates', () => {
     expect(await again()).to.equal(false);
   });
 
-  it('is not put in force once its crates have gone with a key that is forgotten', async () => {
+  it('cannot be installed after its chunks and the tombstone of its key were purged', async () => {
     const use = await carts.prepare(many(10));
     await carts.fill(many(20));
     await carts.delete();
@@ -153,7 +159,7 @@ describe('a collection that was stored in crates', () => {
     expect(await use()).to.equal(false);
   });
 
-  it('leaves nothing behind: not when it is deleted, nor when it never came in force', async () => {
+  it('has its chunks reclaimed when it is deleted or never installed', async () => {
     await carts.fill(many(9000));
     await carts.delete();
     await carts.removeDead();
@@ -168,7 +174,7 @@ describe('a collection that was stored in crates', () => {
     expect(carts.rig.store.records).to.equal(1);
   });
 
-  it('that never came in force is removed after a crash, also from a key that lives', async () => {
+  it('is reclaimed after a crash if it was never installed, even if its key is live', async () => {
     await carts.set('own', '1');
     await carts.prepare(many(9000));
     await carts.rig.crash('process');
@@ -177,7 +183,7 @@ describe('a collection that was stored in crates', () => {
     expect(carts.rig.store.records).to.equal(2);
   });
 
-  it('shows what a map would, whatever happens to it', async () => {
+  it('matches a model after any sequence of writes, deletes, sweeps and crashes', async () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd');
     const fields = fc.dictionary(name, fc.constantFrom('1', '2'), { minKeys: 1 });
     const step = fc.oneof(

@@ -8,10 +8,10 @@ import { ManualTime } from '../../support/manual-time.ts';
 
 type Parts = ConstructorParameters<typeof KeyWaits>[0];
 
-/** Time for one look at the owners, and for the turn of a client that it has found. */
+/** Enough time for one coordinator check and the paced retry that it schedules. */
 const lookAndStepMs = 220;
 
-describe('a client that waits for a key', () => {
+describe('a blocked client', () => {
   function clientsOfOneNode() {
     const time = new ManualTime();
     const room = new WaitingRoom((run) => run());
@@ -48,7 +48,7 @@ describe('a client that waits for a key', () => {
     return { time, room, owner, locator, told, bodies, waits };
   }
 
-  it('waits at its first owner alone, whichever that has become', async () => {
+  it('moves its registration when the coordinator of its key changes', async () => {
     const { time, room, owner, told, waits } = clientsOfOneNode();
     const wait = waits.begin(0, [Buffer.from('queue')], '', () => undefined);
     expect(told.splice(0)).to.deep.equal([['n1', 'join']]);
@@ -68,7 +68,7 @@ describe('a client that waits for a key', () => {
     expect(told).to.deep.equal([['n1', 'leave']]);
   });
 
-  it('joins again after a while, but not at once with all that have come with it', async () => {
+  it('renews its registration periodically, staggered with clients that blocked at the same time', async () => {
     const { time, told, waits } = clientsOfOneNode();
     const called = new Set<number>();
     for (let client = 0; client < 1000; client += 1) {
@@ -82,7 +82,7 @@ describe('a client that waits for a key', () => {
     expect(called.size).to.equal(1000);
   });
 
-  it('keeps bytes of its own, however long it waits', async () => {
+  it('keeps a private copy of its key while it waits', async () => {
     const { time, owner, locator, bodies, waits } = clientsOfOneNode();
     const key = Buffer.from('queue');
     waits.begin(0, [key], '', () => undefined);

@@ -24,8 +24,8 @@ import { SmallWorld } from '../coordinator/small-world.ts';
 const settings = () => ({ timeoutMs: 5000 });
 const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
-describe('keys that a transaction changes one by one, as in the first release', () => {
-  it('are lent once it is over', async () => {
+describe('keys locked by a command-by-command transaction, as in release 5394cea', () => {
+  it('are leased only after that transaction ends', async () => {
     const apart = new Gates();
     const lent = new Gates();
     const parts = { system: new ManualTime().system(), settings, underWay: new UnderWay() };
@@ -37,14 +37,17 @@ describe('keys that a transaction changes one by one, as in the first release', 
       isLent = true;
     });
     await new Promise(setImmediate);
-    expect([isLent, lent.areOpen], 'its own writes pass').to.deep.equal([false, true]);
+    expect([isLent, lent.areOpen], 'the running transaction can still write').to.deep.equal([
+      false,
+      true,
+    ]);
     isOver.settle();
     await lending;
   });
 });
 
-describe('keys that were lent', () => {
-  it('stay lent while the borrower renews the loan, and are free soon after', async () => {
+describe('a granted lease', () => {
+  it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
     const lent = new Gates();
     const time = new ManualTime();
     const parts = { system: time.system(), settings, underWay: new UnderWay() };
@@ -65,7 +68,7 @@ describe('keys that were lent', () => {
     expect(() => lender.renew('n2', 1)).to.throw('lent no more');
   });
 
-  it('are free soon after the borrower is down, but not while it may still decide', async () => {
+  it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
     const lent = new Gates();
     const time = new ManualTime();
     const parts = { system: time.system(), settings, underWay: new UnderWay() };
@@ -84,7 +87,7 @@ describe('keys that were lent', () => {
     await next;
   });
 
-  it('are free once all that was written with the loan is in force, whatever was first', async () => {
+  it('is released only after all commits made under it are applied', async () => {
     const lent = new Gates();
     const system = new ManualTime().system();
     const parts = { system, settings, underWay: new UnderWay() };
@@ -104,7 +107,9 @@ describe('keys that were lent', () => {
     expect(order).to.deep.equal(['all is in force', 'the next operation']);
   });
 
-  /** What their owner is asked; `absorb`: how it stores what was written with the loan. */
+  /**
+   * Starts a lease grantor and returns a function that sends it requests. `absorb` stores commits.
+   */
   const ownerOf = (succession: object, absorb: () => Later<void> = () => undefined) => {
     const handlers = new Map<number, Handler>();
     const lent = new Gates();
@@ -124,7 +129,7 @@ describe('keys that were lent', () => {
     return { ask, lent };
   };
 
-  it('are renewed no more once their owner hands over', async () => {
+  it('cannot be renewed after the grantor steps down', async () => {
     const succession = { isLending: true };
     const { ask } = ownerOf(succession);
     await ask(unitKinds.lend, encodeLend(1, [place]));
@@ -133,7 +138,7 @@ describe('keys that were lent', () => {
     expect(() => ask(unitKinds.renew, encodeLoan(1))).to.throw(wireText.notCoordinator);
   });
 
-  it('are not lent if their owner has handed over while it waited for them', async () => {
+  it('is refused if the grantor steps down while waiting for the keys', async () => {
     const succession = { isLending: true };
     const { ask, lent } = ownerOf(succession);
     const isOver = new Deferred<void>();
@@ -145,7 +150,7 @@ describe('keys that were lent', () => {
     expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
   });
 
-  it('are free when they are given back, though their owner could not store the unit', async () => {
+  it('is released even if the grantor failed to store the commit', async () => {
     const corrupt = new StoreError('corrupt', 'a row');
     const { ask, lent } = ownerOf({ isLending: true }, () => Promise.reject(corrupt));
     await ask(unitKinds.lend, encodeLend(1, [place]));
@@ -157,8 +162,8 @@ describe('keys that were lent', () => {
   });
 });
 
-describe('keys that were borrowed', () => {
-  it('are asked for anew in a turn that takes long, until they are given back', async () => {
+describe('an acquired lease', () => {
+  it('is renewed during a long event-loop tick until it is released', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
     const [a, b] = [world.node('a'), world.node('b')];
     const isLender = a.parts.ring.coordinatorOf(place.slot) === a.parts.ring.self;

@@ -1,4 +1,4 @@
-/** Units of work on one node, over the real replica and a simulated disk. */
+/** A harness for single-node transactions, on a real replica with a simulated disk. */
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type Later, nothing } from '../../../lib/base/later.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';

@@ -1,4 +1,4 @@
-/** Units of work on one node, over the real replica and a simulated disk. */
+/** Tests single-node transactions on a real replica with a simulated disk. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
@@ -11,7 +11,7 @@ import { LocalBench, locator } from './local-bench.ts';
 const accounts = ['a', 'b', 'c', 'd'];
 
 class Bench extends LocalBench {
-  /** Moves an amount between two accounts, which begin with 100 each. */
+  /** Moves an amount between two accounts, each of which starts at 100. */
   transfer(from: string, to: string, amount: number, known: readonly string[] = []): Later<void> {
     return this.unit(known, (unit) => {
       const [source, target] = [balance(unit, from), balance(unit, to)];
@@ -55,8 +55,8 @@ const step = fc.oneof(
   fc.constant({ kind: 'wait' as const }),
 );
 
-describe('units of work on one node', () => {
-  it('keep sums constant over crashes, whatever is in memory', async () => {
+describe('single-node transactions', () => {
+  it('preserve the total balance across crashes, whichever keys are cached', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 30 }), fc.integer(), async (steps, seed) => {
         const bench = new Bench(await ReplicaRig.started(seed));
@@ -76,7 +76,7 @@ describe('units of work on one node', () => {
     );
   });
 
-  it('empty a database and fill it again in one batch, however much that is', async () => {
+  it('commit a flush and thousands of later writes in one batch', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const { rig } = bench;
     await rig.time.advance(1000);
@@ -93,7 +93,7 @@ describe('units of work on one node', () => {
     await rig.end();
   });
 
-  it('tell keys of one name in several databases apart, few or many, short or long', async () => {
+  it('distinguish keys with the same name in different databases, for any key count and length', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const names = ['a', 'b'.repeat(127), 'c'.repeat(128), 'd'.repeat(400)];
     for (const count of [1, names.length]) {
@@ -113,7 +113,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('leave nothing when the body fails', async () => {
+  it('write nothing when the body throws', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const failing = (): Later<void> =>
       bench.unit([], (unit) => {
@@ -131,7 +131,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('write nothing here once the ring has other members', async () => {
+  it('reject writes once another node has joined the ring', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     bench.isAlone = false;
     let text = '';
@@ -144,7 +144,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('wait for those that hold one of their slots', async () => {
+  it('wait for a lock on one of their slots', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const order: string[] = [];
     const { slot } = locator.locate(0, Buffer.from('a'));
@@ -158,7 +158,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('take thousands of keys, of which some are in memory and some are not', async () => {
+  it('can read thousands of keys when only some are cached', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const names = Array.from({ length: 2500 }, (_, at) => `key ${at}`);
     const sum = (unit: Unit): number => names.reduce((total, one) => total + balance(unit, one), 0);
@@ -172,7 +172,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('are not overtaken while the elements of their keys are loaded', async () => {
+  it('are not overtaken by a later read while their collection is loading', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const key = Buffer.from('a');
     const push = (position: string): Later<void> =>
@@ -188,7 +188,7 @@ describe('units of work on one node', () => {
     await bench.rig.end();
   });
 
-  it('come in order although each finds that the row of its element has to be read', async () => {
+  it('run in arrival order even when each has to load an element row', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const key = Buffer.from('queue');
     const names = Array.from({ length: 20 }, (_, at) => `item ${100 + at}`);

@@ -19,8 +19,8 @@ function crowd(count: number, keysCount = 1, isNeeded = (_: number): boolean => 
   return { time, triers, begun, tries };
 }
 
-describe('tries of many waiting clients', () => {
-  it('begin in their order, as fast as earlier ones end', async () => {
+describe('RetryPacer', () => {
+  it('starts retries in order as earlier retries finish', async () => {
     const { time, triers, begun, tries } = crowd(200);
     await time.advance(100);
     expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax));
@@ -29,26 +29,26 @@ describe('tries of many waiting clients', () => {
     expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax + 5));
   });
 
-  it('count by their keys, but one with any number begins', async () => {
+  it('limits retries by key count, but always allows one', async () => {
     const { time, begun } = crowd(10, 10 * keysUnderWayMax);
     await time.advance(100);
     expect(begun).to.have.lengthOf(1);
   });
 
-  it('are not held up for good by those that never end', async () => {
+  it('is not blocked indefinitely by retries that never finish', async () => {
     const { time, triers, begun } = crowd(200);
     await time.advance(2000);
     expect(begun).to.have.ordered.members(triers);
     expect(time.pendingTimers).to.equal(0);
   });
 
-  it('take no room where they are not needed any more', async () => {
+  it('does not count retries that are no longer needed toward the limit', async () => {
     const { time, triers, begun } = crowd(200, 1, (at) => at >= 190);
     await time.advance(20);
     expect(begun).to.have.ordered.members(triers.slice(190));
   });
 
-  it('leave no timer once their clients have gone', () => {
+  it('cancels its timer when the last client is removed', () => {
     const { time, triers, tries } = crowd(3);
     for (const trier of triers) tries.remove(trier);
     expect(time.pendingTimers).to.equal(0);

@@ -10,7 +10,7 @@ const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
 const taken: readonly Taken[] = [{ place, kind: 'list', elements: [{ name: 'a', value: 'job' }] }];
 const timeoutMs = 1000;
 
-/** One of two owners, and how often it has put something back. */
+/** Creates one of two owners and counts how often it requeues a pop. */
 function owner({ wentOnAtMs = 0 } = {}) {
   const time = new ManualTime();
   let returns = 0;
@@ -44,15 +44,15 @@ function owner({ wentOnAtMs = 0 } = {}) {
   return { parcels, returnsAfter, stored };
 }
 
-describe('what was taken for a client', () => {
-  it('goes back once if no message says that it was delivered', async () => {
+describe('an unacknowledged pop', () => {
+  it('is requeued exactly once if no acknowledgement arrives', async () => {
     const { parcels, returnsAfter } = owner();
     parcels.keep(1, taken);
     expect(await returnsAfter(2 * timeoutMs - 100)).to.equal(0);
     expect(await returnsAfter(10 * timeoutMs)).to.equal(1);
   });
 
-  it('is stored once it is overdue, and only then, until it is delivered', async () => {
+  it('is persisted only when overdue, and deleted when acknowledged', async () => {
     const { parcels, returnsAfter, stored } = owner();
     for (const number of [1, 2]) parcels.keep(number, taken);
     await returnsAfter(100);
@@ -63,14 +63,14 @@ describe('what was taken for a client', () => {
     expect(stored).to.deep.equal([true, false]);
   });
 
-  it('goes back later from an owner that stood still, and may not have heard of it yet', async () => {
+  it('is requeued later by an owner that stalled and may have missed the acknowledgement', async () => {
     const { parcels, returnsAfter } = owner({ wentOnAtMs: timeoutMs });
     parcels.keep(1, taken);
     expect(await returnsAfter(3 * timeoutMs)).to.equal(0);
     expect(await returnsAfter(2 * timeoutMs)).to.equal(1);
   });
 
-  it('stays away once it was delivered, whichever message comes first, or twice', async () => {
+  it('is never requeued once acknowledged, even if messages are reordered or duplicated', async () => {
     for (const steps of ['kd', 'dk', 'dkd', 'kdk', 'ddk']) {
       const { parcels, returnsAfter } = owner();
       for (const step of steps) {

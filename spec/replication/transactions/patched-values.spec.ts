@@ -1,4 +1,4 @@
-/** Parts of a string that are changed where they lie. */
+/** Tests in-place updates of string values. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
@@ -20,7 +20,7 @@ function withPart(old: Buffer, offset: number, part: Buffer): Buffer {
 }
 
 describe('a patched value', () => {
-  it('is what a copy for each change would be, whatever is undone, and leaves the stored one', () => {
+  it('matches a copy-on-write model across patches and undos, and never modifies the stored value', () => {
     fc.assert(
       fc.property(bytes, fc.array(step, { maxLength: 40 }), (stored, steps) => {
         const values = new PatchedValues();
@@ -42,7 +42,7 @@ describe('a patched value', () => {
     );
   });
 
-  it('is copied only as often as it doubles', () => {
+  it('is copied only when its size doubles', () => {
     const values = new PatchedValues();
     const memories = new Set<ArrayBufferLike>();
     let old: Buffer = Buffer.alloc(100_000);

@@ -32,7 +32,7 @@ function unitsOf({ parts, operations }: SmallNode): RingUnits {
   return units;
 }
 
-/** Requests of this kind reach the node late. */
+/** Delays the node's handling of requests of this kind. */
 function holdUp(world: SmallWorld, { handlers }: SmallNode, kind: number, byMs: number): void {
   const answer = handlers.get(kind);
   handlers.set(kind, async (request) => {
@@ -44,7 +44,7 @@ function holdUp(world: SmallWorld, { handlers }: SmallNode, kind: number, byMs: 
 
 const key = Buffer.from('k');
 
-/** Where the key is, and whether a node decides on it. */
+/** Returns the test key's record key, and a predicate that identifies its coordinator. */
 function placeOf(world: SmallWorld): { place: Place; decides: (node: SmallNode) => boolean } {
   const place = world.node('a').parts.locator.locate(0, key);
   const decides = ({ parts: { ring } }: SmallNode): boolean =>
@@ -52,7 +52,7 @@ function placeOf(world: SmallWorld): { place: Place; decides: (node: SmallNode) 
   return { place, decides };
 }
 
-/** All nodes lend their keys, and store what others have decided. */
+/** Starts the lease and commit service on every node. */
 function serveAt(world: SmallWorld): void {
   for (const { parts, operations } of world.nodes.values()) {
     const ports = {
@@ -64,7 +64,7 @@ function serveAt(world: SmallWorld): void {
   }
 }
 
-/** A ring in which `old` is everywhere, and the first owner is storing `new`. */
+/** Creates a ring in which all owners have `old` and the coordinator is still writing `new`. */
 async function withLateCopies(
   seed = 1,
 ): Promise<{ world: SmallWorld; first: SmallNode; place: Place }> {
@@ -89,7 +89,7 @@ function shownBy({ coordinator }: Unit): string {
   return `it is ${shown?.bytes}`;
 }
 
-/** Each of these messages takes most of the time that a request may take. */
+/** Delays requests of these kinds by most of the request timeout. */
 function slowDown(world: SmallWorld, ...kinds: readonly number[]): void {
   for (const node of world.nodes.values()) {
     const { timeoutMs } = node.parts.settings();
@@ -97,8 +97,8 @@ function slowDown(world: SmallWorld, ...kinds: readonly number[]): void {
   }
 }
 
-describe('a unit of work in a ring', () => {
-  it('sees what the member has decided that lends a key, however near others are', async () => {
+describe('a ring transaction', () => {
+  it('sees the latest write of the lease grantor even when other owners are nearer', async () => {
     for (let seed = 1; seed <= 12; seed += 1) {
       const { world, first } = await withLateCopies(seed);
       const node = world.node('abc'.charAt(seed % 3));
@@ -119,7 +119,7 @@ describe('a unit of work in a ring', () => {
     }
   });
 
-  it('decides on borrowed keys however long it takes to read them', async () => {
+  it('keeps its lease during a slow quorum read', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
@@ -130,7 +130,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('has as much time to be stored as it had to get its keys', async () => {
+  it('gets a fresh timeout for its commit after a slow read', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
@@ -145,7 +145,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('waits for its turn for longer than one request may take', async () => {
+  it('can stay queued for longer than one request timeout', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
@@ -158,7 +158,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('gets no loan from a member that has given way to its node', async () => {
+  it('is refused a lease by a member that regards the requester as the coordinator', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { place, decides } = placeOf(world);
     serveAt(world);
@@ -173,7 +173,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('runs twice for a key that follows from others, however many want the next one', async () => {
+  it('needs at most two runs to discover a dependent key, even with many competing workers', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
@@ -199,7 +199,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('shares one message to each owner with those of its turn, unless they are large', async () => {
+  it('shares one commit message per owner with the rest of its batch, unless the writes are large', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { place, decides } = placeOf(world);
     serveAt(world);
@@ -221,7 +221,9 @@ describe('a unit of work in a ring', () => {
       return world.time.run(Promise.all(told));
     };
     await appendAll([...'0123456789']);
-    expect(recordCounts.splice(0), 'the first has a turn of its own').to.deep.equal([1, 1]);
+    expect(recordCounts.splice(0), 'the first transaction runs in its own batch').to.deep.equal([
+      1, 1,
+    ]);
     const { siblings } = parts.replica.held(place, parts.replica.glance(place) as Buffer).record;
     expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
     await appendAll(['x'.repeat(40_000), 'y', 'z']);
@@ -229,7 +231,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('shares that message also if it has taken something for its client', async () => {
+  it('shares a commit message with its batch even if it popped elements', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
@@ -257,11 +259,11 @@ describe('a unit of work in a ring', () => {
       }),
     );
     await world.time.run(Promise.all(pops));
-    expect(messages, 'the first has a turn of its own').to.deep.equal(['a', 'bcdef']);
+    expect(messages, 'the first transaction runs in its own batch').to.deep.equal(['a', 'bcdef']);
     await world.end();
   });
 
-  it('tells nothing, by an answer or an error, that W nodes do not hold', async () => {
+  it('does not reveal a value in a reply or an error until W nodes hold it', async () => {
     const needs = { keys: [{ db: 0, key }], r: undefined, w: undefined };
     for (const fails of [false, true]) {
       const { world, first, place } = await withLateCopies();
@@ -282,7 +284,7 @@ describe('a unit of work in a ring', () => {
     }
   });
 
-  it('brings other owners what it has read as it was, however much it writes', async () => {
+  it('writes back an intact copy of a value that it read, even after writing many other keys', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { place, decides } = placeOf(world);
     serveAt(world);
@@ -296,7 +298,7 @@ describe('a unit of work in a ring', () => {
       for (const kind of [peerKinds.compare, peerKinds.read]) holdUp(world, node, kind, lateMs);
       holdUp(world, node, peerKinds.replicateAll, 4 * lateMs);
     }
-    // It comes while the unit reads its keys.
+    // This write arrives while the transaction is reading its keys.
     world.time.timers().after(lateMs / 2, () => void set('new'));
     const others = Array.from({ length: 1500 }, (_, number) => Buffer.from(`k${number}`));
     const keys = [key, ...others].map((name) => ({ db: 0, key: name }));
@@ -316,7 +318,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('is shown no element that W nodes do not hold, whatever becomes of the ring', async () => {
+  it('does not return an element until W nodes hold it, even during a layout change', async () => {
     for (const isChanging of [false, true]) {
       const world = await SmallWorld.of(1, 'abc');
       const { decides } = placeOf(world);
@@ -350,7 +352,7 @@ describe('a unit of work in a ring', () => {
     }
   });
 
-  it('goes to the new owners of its keys if it has not begun, and says so if it cannot', async () => {
+  it('is rerouted if the node does not own its keys, or fails if it cannot be rerouted', async () => {
     const world = await SmallWorld.of(1, 'abcd');
     const place = world.node('a').parts.locator.locate(0, key);
     const others = [...world.nodes.values()].filter((node) => !node.owns(place));
@@ -367,7 +369,7 @@ describe('a unit of work in a ring', () => {
     await world.end();
   });
 
-  it('is held by the owners of both layouts if those hear of a change before it', async () => {
+  it('reaches W in both layouts when the other owners learn of a layout change first', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const { place, decides } = placeOf(world);
     await world.come('d');

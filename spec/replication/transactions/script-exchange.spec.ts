@@ -4,7 +4,7 @@ import { Deferred, nothing } from '../../../lib/base/later.ts';
 import type { Handler } from '../../../lib/cluster/transport/transport.ts';
 import { ScriptExchange } from '../../../lib/replication/transactions/script-exchange.ts';
 
-/** Members whose calls arrive at once. */
+/** A set of members connected by synchronous calls. */
 class Members {
   readonly told = new Map<string, string[]>();
   readonly #handlers = new Map<string, Map<number, Handler>>();
@@ -36,8 +36,8 @@ class Members {
   }
 }
 
-describe('what members tell each other of function libraries', () => {
-  it('is which ones have changed, and to a member that comes up, which there are', async () => {
+describe('ScriptExchange', () => {
+  it('broadcasts the names of changed function libraries, and sends all names to a member that comes up', async () => {
     const members = new Members();
     const one = members.add('one', ['a', 'b']);
     const two = members.add('two', []);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { sharedBeginning } from '../../../lib/replication/transactions/shared-beginning.ts';
 
-describe('what names of keys have in common', () => {
+describe('common key prefix', () => {
   const cases: readonly (readonly [string, string])[] = [
     ['queue:mail:wait queue:mail:done', 'queue:mail:'],
     ['queue:mail:wait queue:mail:work queue:mail:7', 'queue:mail:'],
@@ -26,7 +26,7 @@ describe('what names of keys have in common', () => {
     });
   }
 
-  it('is nothing for no names', () => {
+  it('is empty when there are no keys', () => {
     expect(sharedBeginning([]).length).to.equal(0);
   });
 });

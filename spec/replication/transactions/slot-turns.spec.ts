@@ -8,7 +8,7 @@ interface Named {
   readonly fail: () => void;
 }
 
-/** Serves nobody before `goOn`; `has` are the slots that each service gets for itself at once. */
+/** Batches block until `resume` is called. Each batch immediately claims the `claimed` slots. */
 function startTurns(has: readonly number[] = []) {
   const served: string[] = [];
   const over = new Deferred<void>();
@@ -28,8 +28,8 @@ function startTurns(has: readonly number[] = []) {
   };
 }
 
-describe('units that take turns', () => {
-  it('share the next one if they want the first slot of that under way, and wait for no other', async () => {
+describe('SlotQueues', () => {
+  it('batches transactions that need the first slot of a running one, and starts others immediately', async () => {
     const { served, join, goOn } = startTurns();
     join('first', 1, 2);
     join('second', 1);
@@ -40,7 +40,7 @@ describe('units that take turns', () => {
     expect(served).to.deep.equal(['first', 'elsewhere', 'second third']);
   });
 
-  it('share the next one if they want any slot that one under way has for itself', async () => {
+  it('batches transactions that need any slot claimed by a running one', async () => {
     const { served, join, goOn } = startTurns([1, 2]);
     join('first', 1, 2);
     join('second', 3, 2);

@@ -19,11 +19,11 @@ const parcel = (number: number): StoredParcel => ({
   taken: [{ place, kind: 'list', elements: [{ name: 'a', value: `job\xff${number}` }] }],
 });
 
-describe('stored parcels', () => {
+describe('PopStore', () => {
   let rig: StoreRig;
   let stored: StoredParcels;
 
-  /** Kills the process; answers with what the next one finds. */
+  /** Crashes and restarts the store, and returns the recovered pops. */
   async function restart(): Promise<readonly StoredParcel[]> {
     await rig.run(rig.store.readable());
     rig.crash('process');
@@ -40,7 +40,7 @@ describe('stored parcels', () => {
     await restart();
   });
 
-  it('outlive any number of processes, until they are removed', async () => {
+  it('keeps pops across restarts until they are removed', async () => {
     for (const number of [1, 2, 3]) stored.add(parcel(number));
     stored.remove(1);
     stored.add(parcel(4));
@@ -51,7 +51,7 @@ describe('stored parcels', () => {
     expect(await numbersLeft()).to.have.members([3, 5, 6, 7]);
   });
 
-  it('are read in the form of version 1', async () => {
+  it('reads format version 1', async () => {
     const body = '01000000000009000000000000070e6432d3a499ad4f0005717565756504010161056a6f62ff39';
     await rig.run(rig.store.write([sealed(Buffer.from(body, 'hex'))]));
     const [found] = await restart();
@@ -61,13 +61,13 @@ describe('stored parcels', () => {
     ]);
   });
 
-  it('are refused in a later form', async () => {
+  it('rejects a newer format version', async () => {
     await rig.run(rig.store.write([sealed(Buffer.of(2))]));
     const error = await restart().catch((thrown: unknown) => thrown);
     expect(error).to.be.instanceOf(StoreError).with.property('detail', 'parcel format 2');
   });
 
-  it('are found beside one that is damaged', async () => {
+  it('skips a corrupt row and recovers the other pops', async () => {
     for (const number of [1, 2]) stored.add(parcel(number));
     await rig.run(rig.store.write([{ ...sealed(emptyBytes), row: Buffer.from('rotten') }]));
     expect(await numbersLeft()).to.deep.equal([2]);

@@ -7,8 +7,8 @@ import { ManualTime } from '../../support/manual-time.ts';
 const timeoutMs = 1000;
 
 /**
- * When a unit runs out of time that decides on so many records 900 ms after it came, or never.
- * `loadMs`: for how long its elements are being read.
+ * Returns when a transaction times out if it commits `recordCount` records 900 ms after arriving,
+ * or never commits. `loadMs` is how long its collections take to load.
  */
 async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<number> {
   const time = new ManualTime();
@@ -35,16 +35,16 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
   return endedAtMs;
 }
 
-describe('the time of a unit of work', () => {
-  it('begins anew with its decision', async () => {
+describe('transaction deadline', () => {
+  it('restarts when the transaction begins to commit', async () => {
     expect(await endsAtMs(1)).to.be.within(1900, 2000);
   });
 
-  it('is longer by a millisecond for each of many records that it stores', async () => {
+  it('is extended by one millisecond per record for a large commit', async () => {
     expect(await endsAtMs(5000)).to.be.within(6900, 7000);
   });
 
-  it('begins anew while its elements are being read, but ends before its sender gives up', async () => {
+  it('is extended while a collection loads, but expires before the forwarding node times out', async () => {
     expect(await endsAtMs('never')).to.be.within(1000, 1100);
     expect(await endsAtMs('never', 1500)).to.be.within(2000, 2200);
     expect(await endsAtMs('never', 60_000)).to.be.within(3000, 3300);

@@ -1,4 +1,4 @@
-/** One unit of work over any ground. */
+/** Tests the transaction retry loop with stub backends. */
 import { expect } from 'chai';
 import { type UnitGround, UnitRun } from '../../../lib/replication/transactions/unit-run.ts';
 import type { Place } from '../../../lib/storage/records/place.ts';
@@ -7,8 +7,8 @@ import { locator } from './local-bench.ts';
 
 const guess = (place: Place) => standIn(place, 0);
 
-describe('a unit of work', () => {
-  it('asks for a key once, however often it names it: a second answer could be an older one', () => {
+describe('TransactionRunner', () => {
+  it('loads a repeated key only once, since a second read could return an older value', () => {
     const asked: string[] = [];
     const together = (places: readonly Place[]): { readonly value: string } => {
       asked.push(...places.map(({ id }) => id));
@@ -20,7 +20,7 @@ describe('a unit of work', () => {
     expect(asked).to.deep.equal([places[0]?.id, places[1]?.id]);
   });
 
-  it('finds twice as many keys with each run, though none was named before', () => {
+  it('discovers thousands of undeclared keys in a few runs', () => {
     const keys = Array.from({ length: 10_000 }, (_, index) => Buffer.from(`job:${index}`));
     let runs = 0;
     const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T => {
@@ -36,7 +36,7 @@ describe('a unit of work', () => {
     expect(runs).to.be.lessThan(8);
   });
 
-  it('gives each command the answers to its own questions, whatever those before it ask', () => {
+  it('gives each command its own step results when earlier commands take more steps on a rerun', () => {
     const key = Buffer.from('undeclared');
     const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T =>
       turn((place) => (places.some(({ id }) => id === place.id) ? standIn(place, 0) : undefined));

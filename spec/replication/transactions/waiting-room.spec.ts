@@ -5,7 +5,7 @@ import {
   WaitingRoom,
 } from '../../../lib/replication/transactions/waiting-room.ts';
 
-/** A room whose turns end when the test says so. */
+/** Creates wait queues whose ticks end only when the test calls `endTick`. */
 function roomWith(...waiters: readonly Partial<Ticket>[]) {
   const later: (() => void)[] = [];
   const called: string[] = [];
@@ -22,8 +22,8 @@ function roomWith(...waiters: readonly Partial<Ticket>[]) {
   return { room, ticket, endTurn };
 }
 
-describe('waiting room', () => {
-  it('calls for each element the client that has waited longest', () => {
+describe('WaitQueues', () => {
+  it('wakes the longest-waiting client for each new element', () => {
     const { room, endTurn } = roomWith({ sinceMs: 3 }, { sinceMs: 1 }, { sinceMs: 2 });
     room.grown('k');
     room.grown('k');
@@ -31,7 +31,7 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal(['w1', 'w2']);
   });
 
-  it('passes a call on if the client has gone, or taken its element elsewhere', () => {
+  it('passes a wakeup on when the woken client leaves without popping from the key', () => {
     const { room, endTurn } = roomWith({}, {}, {});
     room.grown('k');
     expect(endTurn()).to.deep.equal(['w0']);
@@ -43,7 +43,7 @@ describe('waiting room', () => {
     expect(room.isEmpty).to.equal(true);
   });
 
-  it('keeps the place of a client that was called and found nothing', () => {
+  it('keeps the queue position of a client that was woken and found nothing', () => {
     const { room, ticket, endTurn } = roomWith({ sinceMs: 1 }, { sinceMs: 2 });
     room.grown('k');
     endTurn();
@@ -52,7 +52,7 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal(['w0']);
   });
 
-  it('calls a client again if an element came while it was looking', () => {
+  it('wakes a client again if an element arrived during its retry', () => {
     const { room, ticket, endTurn } = roomWith({});
     room.grown('k');
     endTurn();
@@ -64,7 +64,7 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal([]);
   });
 
-  it('calls all that only read, and one of each line', () => {
+  it('wakes all non-consuming readers and one client per queue', () => {
     const [reader, other] = [{ line: undefined }, { line: 'other' }];
     const { room, endTurn } = roomWith(reader, {}, other, reader, {}, other);
     room.grown('k');
@@ -73,7 +73,7 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal(['w5']);
   });
 
-  it('calls a client that looks once more, however many elements came meanwhile', () => {
+  it('wakes a reader only once more, however many elements arrived during its retry', () => {
     const { room, ticket, endTurn } = roomWith({ line: undefined });
     for (let element = 0; element < 5; element += 1) room.grown('k');
     expect(endTurn()).to.deep.equal(['w0']);
@@ -85,10 +85,10 @@ describe('waiting room', () => {
     expect(endTurn()).to.deep.equal([]);
   });
 
-  it('calls thirty thousand clients of one key in their order, one by one', () => {
+  it('wakes 30,000 clients of one key in order, one per element', () => {
     const { room, ticket, endTurn } = roomWith();
     const ids = Array.from({ length: 30_000 }, (_, at) => `w${at}`);
-    // In pairs, of which the second has waited longer.
+    // Register in swapped pairs, so that the second of each pair has waited longer.
     for (const at of ids.keys()) room.join('k', ticket(`w${at ^ 1}`, { sinceMs: at ^ 1 }));
     const called = ids.flatMap((id) => {
       room.grown('k');
@@ -100,14 +100,14 @@ describe('waiting room', () => {
     expect(room.isEmpty).to.equal(true);
   });
 
-  it('loses no other client when one of those that came at the same time leaves', () => {
+  it('removes only the leaving client when several have the same start time', () => {
     const { room, endTurn } = roomWith({}, {}, {}, {});
     room.leave('k', 'w2', false);
     room.grown('k', Number.POSITIVE_INFINITY);
     expect(endTurn()).to.deep.equal(['w0', 'w1', 'w3']);
   });
 
-  it('calls clients behind a flush only where a group waits', () => {
+  it('wakes clients after a flush only on keys with a blocked consumer group', () => {
     const pops = roomWith({ line: 'list' }, {});
     pops.room.flushed();
     expect(pops.endTurn()).to.deep.equal([]);
@@ -116,7 +116,7 @@ describe('waiting room', () => {
     expect(consumers.endTurn()).to.deep.equal(['w0', 'w1']);
   });
 
-  it('passes on the calls of a node that is gone', () => {
+  it('passes on the wakeups of clients whose node has failed', () => {
     const { room, ticket, endTurn } = roomWith();
     room.join('k', ticket('n1:1'));
     room.join('k', ticket('n2:1'));

@@ -1,14 +1,14 @@
-/** One question to all members that are there, this node among them. */
+/** Sends a request to all members that are up, including this node. */
 import { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { AskingParts } from './parts.ts';
 
 interface Ways<T> {
-  /** The answer of this node itself. */
+  /** Computes this node's own response. */
   readonly here: () => Later<T>;
   readonly decode: (body: Buffer) => T;
-  /** The time of this round, if it shares the time of the request with others. */
+  /** Overrides the request timeout, for operations that divide it among several rounds. */
   readonly timeoutMs?: number;
 }
 
@@ -17,7 +17,7 @@ interface Answered<T> {
   readonly answer: T;
 }
 
-/** The answers of all members that are up and active, without those that fail. */
+/** Returns the responses of all active members that are up. Members that fail are omitted. */
 export async function askAll<T>(
   parts: AskingParts,
   kind: number,
@@ -40,7 +40,7 @@ export async function askAll<T>(
   return (await Promise.all(asked)).filter((one) => one !== undefined);
 }
 
-/** This node's own disk has as much time as a peer has. */
+/** Runs local work with a timeout, so that a slow local disk is treated like a slow peer. */
 export function inTime<T>(
   { system }: { readonly system: System },
   timeoutMs: number,
@@ -48,7 +48,7 @@ export function inTime<T>(
 ): Deferred<T> {
   const answer = new Deferred<T>();
   const timer = system.timers.after(timeoutMs, () =>
-    answer.fail(new RedisError('CLUSTERDOWN the disk here is slow')),
+    answer.fail(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
   );
   answer.follow(work);
   const over = (): void => timer.cancel();

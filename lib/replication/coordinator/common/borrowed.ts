@@ -1,8 +1,8 @@
 /**
- * Keys and values that come in are borrowed for the call: the buffer behind them is used again in
- * the next turn. A write that is not done with them when the call returns copies them once, where
- * it comes in: for clients in the implementations of `Coordinator`, for peers in `PeerService`.
- * Nothing behind those has to copy.
+ * Incoming keys and values are borrowed: their buffer is reused in the next tick. A write that
+ * still needs them after the call returns copies them once at the entry point, which is the
+ * `Coordinator` implementation for clients and `PeerService` for peers. Code below those never
+ * needs to copy.
  */
 import { copied, own } from '../../../base/bytes.ts';
 import type { Update } from '../../../model/strings/update.ts';

@@ -1,7 +1,8 @@
 /**
- * Combines requests to a member. All that come up in one turn share a message, its answer, a
- * deadline and a hedge. The answer has one byte for each request, and more data for some after
- * these. Under load dozens share a message, and a message costs as much as handling one of them.
+ * Batches requests per member. All requests made in one tick share a message, a response, a
+ * deadline and a hedge timer. The response has one status byte per request, followed by extra data
+ * for some of them. Under load dozens of requests share a message, which matters because a message
+ * costs as much as handling one request.
  */
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -16,35 +17,38 @@ export interface BundleParts extends AskingParts {
   readonly hedge: DelayLine;
 }
 
-/** The member that was asked, and when. */
+/** The destination of a batch and the time at which it was created. */
 export interface Asked {
   readonly member: number;
   readonly atMs: number;
 }
 
-/** A request in a bundle. */
+/** One request in a batch, with callbacks for its outcome. */
 export interface Bundled {
-  /** Adds its request to the message. */
+  /** Appends the request to the message. */
   writeTo(body: ByteWriter): void;
-  /** Reads further data of the answer from `more`, whose memory belongs to this request. */
+  /**
+   * Receives the status code and reads any extra data from `extra`. The request may retain those
+   * bytes.
+   */
   answered(asked: Asked, code: number, more: ByteReader): void;
-  /** The member takes longer than usual, and may still answer. */
+  /** Called when the member is slower than usual. A response may still arrive. */
   late(asked: Asked): void;
-  /** There will be no answer. */
+  /** Called when the request has failed. No response will follow. */
   failed(asked: Asked, error: unknown): void;
 }
 
 const roomBytes = 1024;
-/** The longest message; a longer one would delay those after it. */
+/** A batch is sent once it reaches this size, since a larger message would delay later ones. */
 const bytesMax = 64 * 1024;
 
 export class Bundles {
   readonly #parts: BundleParts;
   readonly #kind: number;
-  /** The bundles of this turn, one for each member. */
+  /** The batches being filled in this tick, one per member. */
   #open: Bundle[] = [];
 
-  /** `kind`: one of `peer-kinds.ts`. */
+  /** `kind` is a message type from `peer-kinds.ts`. */
   constructor(parts: BundleParts, kind: number) {
     this.#parts = parts;
     this.#kind = kind;
@@ -98,7 +102,7 @@ class Bundle implements Asked, Waiting {
 
   send(kind: number): void {
     const { transport, ring, settings, hedge } = this.#parts;
-    // What was under way to it has been given up already: nothing would end this.
+    // Calls to a member are aborted when it goes down. A call made after that would not be.
     if (ring.isDown(this.member)) {
       this.#fail(new PeerError('unreachable'));
       return;
@@ -121,13 +125,13 @@ class Bundle implements Asked, Waiting {
     else for (const whose of this.#whose) whose.late(this);
   }
 
-  /** `answer` is borrowed, so it is copied; a request may keep parts of the copy. */
+  /** Copies the borrowed `response`, so that requests can retain parts of it. */
   #hear(answer: Buffer): void {
     this.#hedgeWait?.cancel();
     this.#parts.background.observe(this.#tookMs());
     const codes = copied(answer);
     const codesEnd = Math.min(this.#whose.length, codes.length);
-    const more = new ByteReader('an answer', codes, codesEnd, codes.length);
+    const more = new ByteReader('a batch response', codes, codesEnd, codes.length);
     let at = 0;
     try {
       for (; at < codesEnd; at += 1) this.#whose[at]?.answered(this, codes[at] as number, more);

@@ -1,10 +1,10 @@
 /**
- * The interface for operations of clients, implemented by a single replica and by a ring. Command
- * handlers reach the data only through it.
+ * The interface for client operations, with a single-node and a ring implementation. Command
+ * handlers access data only through it.
  *
- * Keys are borrowed for the call. Values handed out are the caller's, unless `borrows` is given. A
- * failure is a RedisError (`CLUSTERDOWN`, `UNCERTAIN`, `MISCONF`, ...), thrown if the call answers
- * at once, else the failure of its Later.
+ * Keys are borrowed for the duration of the call. Returned values belong to the caller unless
+ * `borrows` is set. Operations fail with a RedisError (`CLUSTERDOWN`, `UNCERTAIN`, `MISCONF`, ...),
+ * which is thrown if the call completes synchronously and rejects the promise otherwise.
  */
 import type { Later } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -13,55 +13,61 @@ import type { Update, Visible } from '../../../model/strings/update.ts';
 import type { Element } from '../../../storage/engine/element-keys.ts';
 
 export interface ReadOptions {
-  /** Answers needed; default: the node's R. */
+  /** The read quorum. Defaults to the node's R. */
   readonly r?: number;
-  /** Read only what this node holds. */
+  /** Read only the local replica. */
   readonly local?: boolean;
-  /** The value is needed only in the turn in which it comes. */
+  /**
+   * The caller uses the value only during the tick in which it arrives, so it need not be copied.
+   */
   readonly borrows?: boolean;
 }
 
 export type PlainReadOptions = Pick<ReadOptions, 'r' | 'borrows'>;
 
 export interface WriteOptions {
-  /** Durable copies needed; default: the node's W. */
+  /** The write quorum. Defaults to the node's W. */
   readonly w?: number;
-  /** Replaces all that the coordinating replica holds as the context of a plain write (TRACK). */
+  /**
+   * The causal context of the write (TRACK). By default, a write supersedes everything that the
+   * coordinator holds.
+   */
   readonly context?: VersionVector;
 }
 
 export interface UpdateResult {
-  /** False: a condition did not hold, or there was nothing to change. */
+  /** False if a condition was not met or there was nothing to change. */
   readonly applied: boolean;
   /**
-   * The value before the update. undefined where no command needs it: for an unconditional `set`
-   * that does not read the old value, `append`, `set-range` and the increments.
+   * The value before the update. Undefined where no command needs it: for `append`, `set-range`,
+   * the increments, and an unconditional `set` that does not return the old value.
    */
   readonly before: Visible | undefined;
   /**
-   * The value after the update, as far as a command needs it: undefined for `set-bit` and for an
-   * unconditional `set`, without its bytes if only its expiry has changed.
+   * The value after the update. Undefined for `set-bit` and an unconditional `set`. The bytes are
+   * omitted if only the expiry changed.
    */
   readonly after: Visible | undefined;
-  /** The context for the caller: what it had seen, and the write itself. */
+  /** The caller's new causal context: its previous context plus this write. */
   readonly vv: VersionVector;
 }
 
 export interface PutRequest {
   readonly context: VersionVector;
-  /** undefined: a delete, which removes exactly what the context has seen. */
+  /** Undefined for a delete, which removes exactly the siblings that the context covers. */
   readonly value: Buffer | undefined;
   readonly expireAtMs: number;
   readonly w?: number;
 }
 
 /**
- * The most keys to ask `scan` for at once. Every member has to answer within the time of a request,
- * and reads the elements that lie between the keys: a busy one would not be through with many more.
+ * Maximum number of keys to request from one `scan` call. Each member also reads the collection
+ * elements stored between the keys, so a busy member could not finish a much larger page within the
+ * request timeout.
  */
 export const pageKeysMax = 1000;
 
-/** One page of SCAN. cursor 0 ends it. */
+/** One page of SCAN results. The cursor is 0 on the last page. */
 export interface Page {
   readonly cursor: bigint;
   readonly keys: readonly Buffer[];
@@ -74,7 +80,7 @@ export interface Explanation {
   readonly owners: readonly {
     readonly node: string;
     readonly state: 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
-    /** Hex digest of vv and dots; undefined = holds nothing. */
+    /** Hex digest of the version vector and dots, or undefined if the owner has no record. */
     readonly version: string | undefined;
     readonly siblings: number;
   }[];
@@ -86,50 +92,53 @@ export interface Explanation {
 }
 
 /**
- * Of a database, a node that shows itself as a Redis Cluster shows the slots that it is master of,
- * if nothing else is said.
+ * Which keys a scan or count covers. In Redis Cluster mode, the default is the slots for which this
+ * node is the master.
  */
 export type Extent = 'own slots' | 'whole ring';
 
 export interface DatabaseCounts {
   readonly keys: number;
   readonly expires: number;
-  /** Over a ring they are estimates: even a database of 0 keys has to be searched to be sure. */
+  /**
+   * True if the counts may be too low. In a ring they are estimates, so even a count of 0 may need
+   * a scan to confirm.
+   */
   readonly mayBeMore?: boolean;
 }
 
-/** Another node, which is the first healthy owner. */
+/** Identifies a remote coordinator, which is the first healthy owner. */
 export interface PeerRef {
   readonly peer: string;
 }
 
-/** The node that coordinates all of some keys: this one, another one, or none ('several'). */
+/** The coordinator of a set of keys: this node, a peer, or 'several' if they do not share one. */
 export type KeysCoordinator = 'here' | 'several' | PeerRef;
 
 export interface Coordinator {
-  /** N, capped by the members, and this node's default R and W for the db. */
+  /** Returns N, capped at the number of members, and this node's default R and W for `db`. */
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number };
 
-  /** What a plain GET shows. */
+  /** Returns the value that GET would return. */
   read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined>;
   /**
-   * The merged record without flushed siblings; expired ones and tombstones are still in it.
-   * undefined for LOCAL on a node that is no owner.
+   * Returns the merged record, including expired siblings and tombstones but not flushed siblings.
+   * Returns undefined for a LOCAL read on a node that does not own the key.
    */
   readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined>;
-  /** Runs one update of `updates/` at an owner. */
+  /** Applies a string update on the key's coordinator. */
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult>;
   /**
-   * DYN.PUT and DYN.DEL: writes with exactly the client's context. Returns that context and the
-   * write itself.
+   * Implements DYN.PUT and DYN.DEL, which write with exactly the client's context. Returns that
+   * context plus the new write.
    */
   put(db: number, key: Buffer, request: PutRequest): Later<VersionVector>;
 
   /**
-   * Runs `body` while no other operation of clients touches these keys' slots (EXEC, MSETNX).
-   * `body` speaks to the coordinator it is given. Others wait until what `body` returns has
-   * settled, so it gives back what only waits for the disk inside an array or an object, which is
-   * not waited for.
+   * Runs `body` with the slots of `keys` locked against other client operations (EXEC, MSETNX).
+   * `body` must use the coordinator passed to it. The locks are held until its result settles, so
+   * it should wrap promises that only wait for the disk in an array or object, which is not
+   * awaited.
    */
   exclusive<T>(
     db: number,
@@ -137,25 +146,31 @@ export interface Coordinator {
     body: (inside: Coordinator) => Later<T>,
   ): Later<T>;
 
-  /** Keys that a reader can see; all keys of one (slot, hash32) in one page. */
+  /**
+   * Returns a page of live keys. Keys with the same (slot, hash32) are never split across pages.
+   */
   scan(db: number, cursor: bigint, count: number, extent?: Extent): Later<Page>;
   randomKey(db: number): Later<Buffer | undefined>;
   counts(db: number, extent?: Extent): Later<DatabaseCounts>;
-  /** Empties whole databases by stamp. */
+  /** Empties the databases by recording a flush timestamp that hides all earlier writes. */
   flush(dbs: readonly number[]): Later<void>;
 
-  /** The first healthy owner of all these keys. */
+  /** Returns the common coordinator (first healthy owner) of `keys`, if there is one. */
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator;
-  /** How many members hold everything a quorum knows of a key that was written with this W. */
+  /** For WAIT: counts the replicas that are up to date for a key written with quorum `w`. */
   holders(db: number, key: Buffer, w: number): Later<number>;
-  /** The same for all keys in each of these slots, which are in ascending order; 0: not known. */
+  /**
+   * Like `countReplicas`, for all keys in each slot. `slots` must be ascending. A count of 0 means
+   * unknown.
+   */
   holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]>;
   owners(db: number, key: Buffer): readonly string[];
   /**
-   * The place of this node among the owners of the key. The first one (0) coordinates its writes;
-   * the others only while those before them are away, perhaps on another side of a split.
+   * Returns this node's index in the key's preference list. Owner 0 coordinates writes. Another
+   * owner does so only while all before it are unreachable, possibly because of a network
+   * partition.
    */
   ownPlace(db: number, key: Buffer): number;
-  /** `element`: of this element of the key, and not of the key itself. */
+  /** Implements DYN.EXPLAIN for the key, or for one of its elements if `element` is given. */
   explain(db: number, key: Buffer, element?: Element): Later<Explanation>;
 }

@@ -1,8 +1,9 @@
 /**
- * Whether this node may lack records that it has held (rule: no guessing). Until the other owners
- * have given them back, it does not decide on its own copies alone: a list of which it sees no item
- * would end, and take all items along at every owner. Members say it in their pings: an owner that
- * has missed a write must not take the answer of such a node for that of a quorum.
+ * Tracks whether this node or a peer may have lost records (rule: no guessing). Until they are
+ * restored from the other owners, such a node must not execute writes against its local replica
+ * alone: if it saw no items in a list, it would delete the list and its items on every owner.
+ * Members report this state in their pings, so that an owner that missed a write does not rely on a
+ * damaged node to complete its read quorum.
  */
 
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
@@ -10,21 +11,23 @@ import type { Store } from '../../../storage/engine/store.ts';
 
 export class Damage {
   readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
-  /** The `count` before the latest comparisons with all other owners. */
+  /** The value of `count` before the latest anti-entropy exchanges with all other owners. */
   mendedCount = 0;
-  /** Members that have said last that it is possible for them. */
+  /** Members whose latest ping reported possible damage. */
   readonly #members = new Set<number>();
 
   constructor(store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>) {
     this.#store = store;
   }
 
-  /** Records that were found lost or corrupt since the start. */
+  /** Number of records found lost or corrupt since startup. */
   get count(): number {
     return this.#store.lostRecords + this.#store.corruptRecords;
   }
 
-  /** Some was found and is not mended yet, or the check after the start may still find some. */
+  /**
+   * True if there is unrepaired damage, or if the startup check is still running and may find some.
+   */
   get isPossible(): boolean {
     return this.#store.verified.pending || this.count > this.mendedCount;
   }
@@ -34,7 +37,7 @@ export class Damage {
     else this.#members.delete(member);
   }
 
-  /** At this node, or at one of these members. */
+  /** True if this node or any of `members` may be damaged. */
   isPossibleAmong(members: readonly number[]): boolean {
     if (this.isPossible) return true;
     return this.#members.size > 0 && members.some((member) => this.#members.has(member));
@@ -42,14 +45,15 @@ export class Damage {
 }
 
 /**
- * How a record is merged that has waited somewhere, as a hint has. It may be older than what a
- * corrupt row held, so that is left to a repair from a quorum, if there are other owners.
+ * Returns the access mode for merging a delayed record, such as a hint. It may be older than the
+ * contents of a corrupt row, so if there are other owners it must not overwrite that row, which a
+ * quorum repair will replace.
  */
 export function accessOfLate({ n }: { readonly n: number }): 'change' | 'overwrite' {
   return n > 1 ? 'change' : 'overwrite';
 }
 
-/** Whether a member has refused because its row is corrupt. */
+/** True if a peer rejected the request because its row is corrupt. */
 export function isCorruptThere(error: unknown): boolean {
   return isRefusedWith(error, 'corrupt');
 }

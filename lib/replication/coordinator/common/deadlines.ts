@@ -1,6 +1,6 @@
 /**
- * How long a request may take: `request-timeout-ms`, and more for large values, which take time to
- * send and to store.
+ * Request deadlines: `request-timeout-ms`, extended for large values, which take longer to send and
+ * store.
  */
 import { RedisError } from '../../../base/errors.ts';
 import type { Later } from '../../../base/later.ts';
@@ -8,9 +8,9 @@ import type { System, Timer } from '../../../base/runtime/ports.ts';
 import type { DelayLine } from './delay-line.ts';
 import type { OperationSettings } from './parts.ts';
 
-/** The speed that every link and every disk should reach. */
+/** The minimum throughput assumed of every link and disk. */
 const bytesPerMs = 10_000;
-/** Shorter extra times are not worth a timer. */
+/** Shorter extensions are ignored, to avoid a dedicated timer. */
 const negligibleMs = 10;
 
 export function timeoutFor(
@@ -21,8 +21,8 @@ export function timeoutFor(
 }
 
 /**
- * Runs once the time for a value of this size is over, unless it is cancelled. `sinceMs`: when that
- * time began, by the monotonic clock.
+ * Calls `run` at the deadline of a request with a value of this size, unless cancelled. `sinceMs`
+ * is the request's start time on the monotonic clock.
  */
 export function atDeadline(
   parts: {
@@ -39,11 +39,12 @@ export function atDeadline(
   return parts.system.timers.after(Math.max(0, timeoutFor(parts, valueBytes) - passedMs), run);
 }
 
-export const tooLate = 'CLUSTERDOWN the request came too late';
+export const tooLate = 'CLUSTERDOWN the request timed out before it could start';
 
 /**
- * `run`, for a request of another node that may have to wait here. Its sender gives it up after
- * `forMs`: its client has been told so, and later writes may have come, so it must not begin then.
+ * Wraps `run` so that it throws if called more than `timeoutMs` from now. Used for queued peer
+ * requests: by then the sender has reported a timeout to its client, and later writes may have been
+ * applied.
  */
 export function whileAwaited<T>(
   { clock }: Pick<System, 'clock'>,

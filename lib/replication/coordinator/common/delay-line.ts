@@ -1,18 +1,17 @@
 /**
- * One timer for many short waits that are nearly always cancelled: the hedges and deadlines of
- * reads and writes. A wait is an entry in a list that is ordered by time; its precision is that of
- * the timer. A cancelled wait leaves the list at once, so that the garbage collector finds it among
- * the young objects.
+ * Shares one timer among many short timeouts that are almost always cancelled: the hedges and
+ * deadlines of reads and writes. Entries are kept in a list sorted by due time and fire with the
+ * precision of the shared timer. A cancelled entry is unlinked immediately, so that it is garbage
+ * collected in the young generation.
  */
 import type { System } from '../../../base/runtime/ports.ts';
 
-/** Is called when a wait is over. */
+/** Receives the callback when a `TimeoutQueue` entry expires. */
 export interface Waiting {
-  /** The time is over. */
   waited(wait: Wait): void;
 }
 
-/** An entry of a doubly linked ring, so that it can remove itself. */
+/** A node of a circular doubly linked list, so that it can unlink itself. */
 export class Wait {
   readonly dueAtMs: number;
   readonly whose: Waiting | undefined;
@@ -24,7 +23,7 @@ export class Wait {
     this.whose = whose;
   }
 
-  /** The entry before; itself if it is in no list. */
+  /** The previous entry, or this entry itself if it is unlinked. */
   get before(): Wait {
     return this.#before;
   }
@@ -41,7 +40,7 @@ export class Wait {
     next.#before = this;
   }
 
-  /** May be called at any time, also repeatedly. */
+  /** Unlinks the entry. Idempotent and safe to call at any time. */
   cancel(): void {
     this.#before.#next = this.#next;
     this.#next.#before = this.#before;
@@ -55,7 +54,7 @@ const tickMs = 10;
 export class DelayLine {
   readonly #system: System;
   readonly #delayMs: () => number;
-  /** The end of the ring, between the last entry and the first. */
+  /** The sentinel between the last entry and the first. */
   readonly #end = new Wait(Number.POSITIVE_INFINITY, undefined);
   #ticking = false;
 
@@ -64,7 +63,9 @@ export class DelayLine {
     this.#delayMs = delayMs;
   }
 
-  /** `fromMs`: the current time, if the caller has read the clock already. */
+  /**
+   * The delay counts from `fromMs`. Callers that have already read the clock can pass that reading.
+   */
   add(whose: Waiting, fromMs: number = this.#system.clock.monotonicMs()): Wait {
     const wait = new Wait(fromMs + this.#delayMs(), whose);
     let before = this.#end.before;

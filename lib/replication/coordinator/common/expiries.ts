@@ -1,7 +1,8 @@
 /**
- * Members read the time of the ring a millisecond or so apart (cluster/membership/ring-clock.ts). So a node
- * that finds a value expired may be the first one. It tells a client only when the value has
- * expired at all members; else the next read, through another node, could show it again.
+ * Keeps expiry monotonic across nodes. Members' readings of ring time differ by about a millisecond
+ * (cluster/membership/ring-clock.ts), so one node may see a value expire before the others. It
+ * delays its reply until the value has expired on all members; otherwise a later read through
+ * another node could return the value again.
  */
 import { Deferred, type Later } from '../../../base/later.ts';
 import type { Clock, System } from '../../../base/runtime/ports.ts';
@@ -9,9 +10,12 @@ import type { Sibling } from '../../../model/causal/record.ts';
 import type { Visible } from '../../../model/strings/update.ts';
 
 export class Expiries {
-  /** No member is behind this clock: what has expired by it has expired everywhere. */
+  /**
+   * A lower bound on all members' clocks. A value that has expired by this clock has expired
+   * everywhere.
+   */
   readonly latest: Pick<Clock, 'wallMs'>;
-  /** How far the clocks of other members may be from this one. */
+  /** Maximum skew between this node's clock and any other member's. */
   readonly spreadMs: () => number;
   readonly #system: System;
 
@@ -21,14 +25,20 @@ export class Expiries {
     this.latest = { wallMs: () => system.clock.wallMs() - spreadMs() };
   }
 
-  /** What a client is told of a value that is there by the latest clock. */
+  /**
+   * Returns `value` unless it has expired locally. If it has, waits until it has expired on all
+   * members and returns undefined.
+   */
   told(shown: Visible | undefined): Later<Visible | undefined> {
     if (shown === undefined || shown.expireAtMs === 0) return shown;
     if (shown.expireAtMs > this.#system.clock.wallMs()) return shown;
     return this.#overAt(shown.expireAtMs).then(() => undefined);
   }
 
-  /** The next moment at which each of these values is there for all members, or for none. */
+  /**
+   * Waits until no sibling has expired here but may still be live on another member, then returns
+   * the current time.
+   */
   settled(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): Later<number> {
     const nowMs = this.#system.clock.wallMs();
     const certainMs = this.latest.wallMs();

@@ -1,19 +1,21 @@
 /**
- * Gives one EXEC or MSETNX exclusive access to its slots. Operations on a free slot begin at once;
- * on a held one they queue up and begin in order once it is free. A slot is held only until the
- * operations of its holder have read and decided, not until they are on the disk.
+ * Slot locks give an EXEC or MSETNX exclusive access to its slots. Operations on an unlocked slot
+ * start immediately; on a locked slot they queue in FIFO order. A lock is held only until its
+ * holder's operations have executed, not until they are on disk.
  *
- * Several slots are taken in ascending order, so that two holders never wait for each other.
+ * Locks are acquired in ascending slot order to prevent deadlock.
  */
 import { Fifo } from '../../../base/fifo.ts';
 import { Deferred, isLater, type Later } from '../../../base/later.ts';
 import type { LongWaits } from '../../../base/runtime/long-waits.ts';
 
-/** Returns true if it holds the slot from now on, so that those behind it wait. */
+/**
+ * Resumes a queued operation. Returns true if it takes the lock, so that later waiters stay queued.
+ */
 type Turn = () => boolean;
 
 export class Gates {
-  /** The held slots, each with the turns that wait for it. */
+  /** The wait queue of each locked slot. */
   readonly #held = new Map<number, Fifo<Turn>>();
   readonly #longWaits: LongWaits | undefined;
 
@@ -21,12 +23,12 @@ export class Gates {
     this.#longWaits = longWaits;
   }
 
-  /** Whether no slot is held, which is the usual case. */
+  /** True if no slot is locked, which is the common case. */
   get areOpen(): boolean {
     return this.#held.size === 0;
   }
 
-  /** Begins `operation` now, or once its slot is free. */
+  /** Runs `operation` as soon as its slot is unlocked, without taking the lock. */
   pass<T>(slot: number, operation: () => Later<T>): Later<T> {
     const waiting = this.#held.get(slot);
     if (waiting === undefined) return operation();
@@ -40,20 +42,22 @@ export class Gates {
     return turn.then(operation);
   }
 
-  /** Begins an operation on all slots once each slot that is held now was free. */
+  /** Runs a keyspace-wide operation once every currently locked slot has been released. */
   async passAll<T>(operation: () => Later<T>): Promise<T> {
     for (const slot of [...this.#held.keys()]) await this.pass(slot, () => undefined);
     return operation();
   }
 
-  /** Holds the slot from now on, if it is free; the answer lets go of it, and is called once. */
+  /**
+   * Locks the slot if it is free and returns a release function, which must be called exactly once.
+   */
   holdIfFree(slot: number): (() => void) | undefined {
     if (this.#held.has(slot)) return undefined;
     this.#held.set(slot, new Fifo());
     return () => this.#release(slot);
   }
 
-  /** Holds these slots until what `body` returns has settled. */
+  /** Locks `slots` until the result of `body` has settled. */
   async hold<T>(slots: readonly number[], body: () => Later<T>): Promise<T> {
     const wanted = [...new Set(slots)].sort((a, b) => a - b);
     for (const slot of wanted) {
@@ -81,7 +85,7 @@ export class Gates {
     return turn;
   }
 
-  /** Runs the waiting turns of the slot until one of them holds it. */
+  /** Resumes the slot's waiters in order until one of them takes the lock. */
   #release(slot: number): void {
     const waiting = this.#held.get(slot);
     for (let turn = waiting?.shift(); turn !== undefined; turn = waiting?.shift()) {

@@ -1,16 +1,16 @@
 /**
- * Combines the answers to a read (Dynamo 4.5, 5.2). An answer is a record, or only its version;
- * records with different versions are fetched before the read is answered. Answers are merged, and
- * a member that held less than the merged record is stale. Only distinct nodes count, and a node
- * that is no owner and has no hint does not count at all (rule: no guessing).
+ * Collects the responses to a quorum read (Dynamo 4.5, 5.2). A response contains a record or only
+ * its version; records whose versions differ are fetched before the read completes. The records are
+ * merged, and a member whose version differs from the result is stale. Only distinct nodes count
+ * toward R, and a non-owner without a hint does not count (rule: no guessing).
  */
 import { sameBytes } from '../../../base/bytes.ts';
 import { merge, type Record } from '../../../model/causal/record.ts';
 import { showsSame } from '../../../model/causal/visible.ts';
 
 /**
- * The least R with R + W > N (Dynamo 4.5): of so many owners one holds each acknowledged write. `w`
- * may be above `n`.
+ * Returns the smallest R with R + W > N (Dynamo 4.5). Any R owners then include a copy of each
+ * acknowledged write. `w` may exceed `n`.
  */
 export function overlappingR(n: number, w: number): number {
   return n - Math.min(w, n) + 1;
@@ -24,7 +24,7 @@ export interface Answer {
 
 export type GetState =
   | { readonly kind: 'waiting' }
-  /** The records of these members are needed too. */
+  /** The full records must still be fetched from these members. */
   | { readonly kind: 'fetch'; readonly members: readonly number[] }
   | { readonly kind: 'reached'; readonly record: Record; readonly stale: readonly number[] };
 
@@ -38,17 +38,17 @@ export class GetCore {
     this.#versionOf = versionOf;
   }
 
-  /** The number of nodes whose answer counts. */
+  /** Number of responses that count toward R. */
   get answered(): number {
     return this.#answers.length;
   }
 
-  /** The number of nodes whose record has arrived. */
+  /** Number of responses for which the full record is available. */
   get complete(): number {
     return this.#answers.filter((answer) => this.#isHere(answer)).length;
   }
 
-  /** Members of which only the version is known. */
+  /** Members whose version is known but whose record is not. */
   get lacking(): readonly number[] {
     return this.#answers.filter((answer) => !this.#isHere(answer)).map(({ member }) => member);
   }
@@ -57,12 +57,12 @@ export class GetCore {
     return this.#answers.some((answer) => answer.member === member);
   }
 
-  /** The version that the other nodes most likely have; undefined before the first answer. */
+  /** The version in the first response, which the other nodes most likely share. */
   get version(): Buffer | undefined {
     return this.#answers[0]?.version;
   }
 
-  /** Adds an answer, replacing an earlier one of the same member. */
+  /** Adds a response, replacing any earlier response from the same member. */
   add(answer: Answer): void {
     const at = this.#answers.findIndex(({ member }) => member === answer.member);
     if (at < 0) this.#answers.push(answer);
@@ -77,13 +77,13 @@ export class GetCore {
     this.add({ member, version, record: undefined });
   }
 
-  /** Removes the answer of a member whose record could not be fetched. */
+  /** Removes the response of a member whose record could not be fetched. */
   drop(member: number): void {
     const at = this.#answers.findIndex((answer) => answer.member === member);
     if (at >= 0) this.#answers.splice(at, 1);
   }
 
-  /** Members whose readers would not be shown the write that wins in the merged record. */
+  /** Returns the members that would not serve the winning sibling of `merged`. */
   behind(merged: Record): readonly number[] {
     return this.#answers
       .filter(({ version }) => {
@@ -106,7 +106,7 @@ export class GetCore {
     return { kind: 'reached', record, stale: stale.map(({ member }) => member) };
   }
 
-  /** The usual case: the first record, if all versions are equal. */
+  /** Returns the record if all responses have the same version, which is the common case. */
   #agreed(): Record | undefined {
     const { version } = this;
     let agreed: Record | undefined;
@@ -123,7 +123,7 @@ export class GetCore {
     );
   }
 
-  /** All records that have arrived, merged; undefined if there is none. */
+  /** Merges all records received so far. Returns undefined if there are none. */
   whole(): Record | undefined {
     let whole: Record | undefined;
     for (const { record } of this.#answers) {

@@ -1,10 +1,13 @@
 /**
- * The heads of messages about a key: the version of the sender's layout, so that none is handled by
- * a retired layout (rule: layout change); the sender's flush stamp for the database, so that a
- * receiver that missed a flush learns of it first (rule: flush by stamp); and the storage key, so
- * that the place of the record need not be computed again.
+ * The header of peer messages about a key. It contains:
  *
- *   head = varint layout | flush stamp (7) | varint length | storage key
+ * - the sender's layout version, so that no message is handled under a retired layout (rule: layout
+ *   change)
+ * - the sender's flush timestamp for the database, so that a receiver that missed a flush applies
+ *   it first (rule: flush by stamp)
+ * - the storage key, so that the receiver need not hash the key again
+ *
+ *   header = varint layout | flush timestamp (7) | varint length | storage key
  */
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -15,19 +18,20 @@ import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import { type Place, readPlace } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 
-/** Without the storage key. */
+/** Maximum size of a header, excluding the storage key. */
 export const headBytesMax = 64;
 
 export interface Head {
   readonly place: Place;
   /**
-   * For writes the newest layout that the sender writes to, for reads the one that it reads from.
+   * For a write, the newest layout that the sender writes to. For a read, the layout that it reads
+   * from.
    */
   readonly layout: number;
   readonly flushStamp: Stamp;
 }
 
-/** A message with this head, and room for the rest. */
+/** Returns a writer that contains the header and has capacity for `restBytes` more. */
 export function messageWith(head: Head, restBytes: number): ByteWriter {
   return addHead(new ByteWriter(headBytesMax + head.place.storageKey.length + restBytes), head);
 }
@@ -36,14 +40,14 @@ export function addHead(writer: ByteWriter, { place, layout, flushStamp }: Head)
   return writer.varint(layout).stamp(flushStamp).text(place.storageKey);
 }
 
-/** The place owns its bytes. */
+/** The returned record key is copied out of the message. */
 export function decodeHead(reader: ByteReader): Head {
   const layout = reader.varint();
   const flushStamp = reader.stamp();
   return { layout, flushStamp, place: readPlace(reader) };
 }
 
-/** For copies of a write: the newest layout, so that no owner is left out. */
+/** Replication uses the newest layout, so that no owner is left out. */
 export function writeHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
   place: Place,
@@ -51,7 +55,7 @@ export function writeHead(
   return headOf(parts, place, parts.ring.version);
 }
 
-/** For reads: the layout that is read from. */
+/** Reads use the read layout, which lags behind the newest one during a layout change. */
 export function readHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
   place: Place,
@@ -59,7 +63,7 @@ export function readHead(
   return headOf(parts, place, parts.ring.reading.version);
 }
 
-/** For writes to be coordinated: the oldest active layout, which determines the coordinator. */
+/** Forwarded writes use the oldest active layout, which determines the coordinator. */
 export function routeHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
   place: Place,
@@ -71,13 +75,15 @@ function headOf({ replica }: { readonly replica: Replica }, place: Place, layout
   return { place, layout, flushStamp: replica.flushed.of(place.db) };
 }
 
-/** Refuses a message with a layout older than `version`. */
+/** Throws STALE if the message's layout is older than `version`. */
 export function refuseStale({ layout }: Head, version: number): void {
   if (layout >= version) return;
-  throw new RedisError(`STALE this node goes by layout ${version}, the request by ${layout}`);
+  throw new RedisError(
+    `STALE this node uses layout ${version}, but the request uses layout ${layout}`,
+  );
 }
 
-/** Whether a peer has refused a request because the peer uses a newer layout. */
+/** True if a peer rejected the request because the peer has a newer layout. */
 export function isStale(error: unknown): boolean {
   return isRefusedWith(error, 'stale-layout');
 }

@@ -1,4 +1,4 @@
-/** What one replica holds of a key or an element, as DYN.EXPLAIN shows it. */
+/** Describes one replica's version of a key or element, for DYN.EXPLAIN. */
 import { after, type Later } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { stateOf } from '../../../model/causal/record-codec.ts';
@@ -26,7 +26,10 @@ function holdingIn(record: Record, hash: Hash): Holding {
   return { version: hash(stateOf(record)).toString('hex'), siblings: record.siblings.length };
 }
 
-/** An element without a record of its own may be in a crate: its version is that of all crates. */
+/**
+ * An element without its own record may be stored in a chunk. It then has the version of the
+ * collection's snapshots.
+ */
 function cratedHolding(replica: Replica, hash: Hash, place: Place): Later<Holding> {
   return after(replica.readRecord(headPlaceOf(place)), (head) => {
     const fills = fillsIn(head);

@@ -1,25 +1,34 @@
-/** The counts of client operations in INFO, since the start or CONFIG RESETSTAT. */
+/** Client operation counters for INFO, since startup or CONFIG RESETSTAT. */
 export class OperationCounts {
   reads = 0;
   writes = 0;
-  /** For lack of replicas; of writes, those that have certainly not happened. */
+  /**
+   * Operations that failed for lack of replicas. Writes count only if they were definitely not
+   * applied.
+   */
   readFailures = 0;
   writeFailures = 0;
-  /** Writes that failed after something may have happened. */
+  /** Writes that failed but may have been applied. */
   writesUncertain = 0;
-  /** Writes acknowledged with the help of a hint. */
+  /** Writes that reached W only by counting a hint. */
   writesSloppy = 0;
-  /** Operations that another node coordinated. */
+  /** Operations forwarded to another coordinator. */
   forwards = 0;
-  /** Plain writes with a second round, because a replica held a winner that they had not seen. */
+  /**
+   * Writes that needed a second round because a replica held a winning sibling that they had not
+   * seen.
+   */
   secondRounds = 0;
-  /** Taken for a client that may not have got them, and put back (replication/transactions/parcels.ts). */
+  /**
+   * Popped elements that were requeued because delivery to the client was not confirmed
+   * (replication/transactions/parcels.ts).
+   */
   elementsReturned = 0;
   readRepairs = 0;
   hintsDelivered = 0;
-  /** The counts of anti-entropy (replication/antientropy/sync-ports.ts); never reset. */
+  /** Anti-entropy counters (replication/antientropy/sync-ports.ts). Never reset. */
   readonly sync = { exchanges: 0, recordsSent: 0, recordsRepaired: 0 };
-  /** Repairs under way now; never reset. */
+  /** Number of read repairs in flight. Never reset. */
   repairsUnderWay = 0;
 
   reset(): void {

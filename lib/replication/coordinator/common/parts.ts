@@ -11,27 +11,30 @@ export interface Quorum {
   readonly n: number;
   readonly r: number;
   readonly w: number;
-  /** W, not capped by N: what a write needs if the ring grows while it is under way. */
+  /**
+   * The configured W, not capped at N. A write needs this many copies if the ring grows while it is
+   * in flight.
+   */
   readonly wanted: number;
 }
 
 export interface OperationSettings {
-  /** `request-timeout-ms`: from the arrival of a request to its answer. */
+  /** `request-timeout-ms`, measured from the arrival of a request to its reply. */
   readonly timeoutMs: number;
-  /** `quorum-strict`: hints don't count. */
+  /** `quorum-strict`: hints do not count toward a quorum. */
   readonly strict: boolean;
   readonly limits: UpdateLimits;
   quorum(db: number): Quorum;
 }
 
-/** The hashes of the slots of this node (replication/antientropy/hash-trees.ts). */
+/** This node's per-slot Merkle hashes (replication/antientropy/hash-trees.ts). */
 export interface SlotHashes {
-  /** Whether the hashes are known. */
+  /** True if the hashes reflect all committed records. */
   readonly complete: boolean;
   slot(slot: number): Hash64;
 }
 
-/** What it takes to ask other members, and to give up when that takes too long. */
+/** Dependencies for sending requests to other members with a timeout. */
 export interface AskingParts {
   readonly ring: RingView;
   readonly settings: () => OperationSettings;

@@ -1,38 +1,38 @@
 /**
- * Message kinds of coordinators. The numbers are part of the wire format: append only. 1..9 belong
- * to `membership/`, 24, 25, 28 and 29 to `succession/`, 30..39 to `antientropy/`.
+ * Coordinator message types. The numbers are part of the wire format: append only. 1..9 belong to
+ * `membership/`; 24, 25, 28 and 29 to `leadership/`; 30..39 to `antientropy/`.
  */
 export const peerKinds = {
-  /** Merges a record into the receiver's. */
+  /** Merges a record into the receiver's replica. */
   replicate: 10,
-  /** Keeps a record as a hint for another node. */
+  /** Stores a record as a hint for another node. */
   hint: 11,
   /** Reads the receiver's record of a key. */
   read: 12,
-  /** Hands a write over to be coordinated. */
+  /** Forwards a write to its coordinator. */
   forward: 13,
   /** Reads the next records of a database. */
   scan: 14,
   /** Counts the receiver's records of a database. */
   count: 15,
   randomKey: 16,
-  /** Asks for the highest stamp that the receiver knows. */
+  /** Requests the highest timestamp that the receiver has seen. */
   newestStamp: 17,
   flush: 18,
   /** Asks for the receiver's version of a key, and its hints for the key. */
   explain: 19,
-  /** Runs a batch of commands of a client. */
+  /** Runs a forwarded batch of client commands. */
   delegate: 20,
-  /** Reads the next records of some slots, for a new owner. */
+  /** Reads the next page of records in a slot range, to bootstrap a new owner. */
   transfer: 21,
   /** Asks whether the receiver holds exactly these versions of some records. */
   compare: 22,
-  /** As `replicate`, for several records. */
+  /** The batched form of `replicate`. */
   replicateAll: 23,
-  /** What does the receiver hold of the elements of this key that the sender does not know? */
+  /** Requests the elements of a collection that the sender may be missing. */
   elements: 26,
-  /** As `forward`, for several plain SETs. */
+  /** The batched form of `forward`, for plain SETs. */
   forwardAll: 27,
-  /** Asks for the receiver's hashes of some slots. */
+  /** Requests the receiver's Merkle hashes for a set of slots. */
   slotHashes: 40,
 } as const;

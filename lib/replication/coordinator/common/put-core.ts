@@ -1,41 +1,43 @@
 /**
- * Decides when a write is done: W distinct nodes hold it durably, each for another owner. During a
- * change of the layout this must hold in both sets of owners (rule: layout change). Each node that
- * is asked, as owner or as fallback with a hint, is one attempt. Two answers of one node count as
- * one copy, and so do a hint for an owner and that owner's own answer, because the hint is removed
- * after delivery. A write that can no longer reach W fails at once, without waiting for the
+ * Tracks whether a write has reached its quorum: W distinct nodes hold it durably, each on behalf
+ * of a different owner. During a layout change this must be true of both owner sets (rule: layout
+ * change).
+ *
+ * Each request to an owner or a fallback is one attempt. Two acknowledgements from one node count
+ * as one copy. So do an owner's acknowledgement and a hint for that owner, because the hint is
+ * deleted after delivery. A write that can no longer reach W fails without waiting for its
  * deadline.
  */
 export type PutState = 'waiting' | 'reached' | 'short';
 
-/** A node that holds the share of an owner: its own, or as a hint. */
+/** A copy that `member` stores on behalf of `owner`. It is a hint if the two differ. */
 interface Copy {
   readonly member: number;
   readonly owner: number;
 }
 
-/** The state of one set of owners. */
+/** Progress toward W within one owner set. */
 interface Tally {
   readonly owners: readonly number[];
   readonly needed: number;
-  /** The copies that count: each on another node, for another owner. */
+  /** The copies that count toward W. No two share a node or an owner. */
   readonly held: Copy[];
 }
 
 export class PutCore {
   readonly #w: number;
   readonly #tallies: Tally[] = [];
-  /** All copies so far, for sets that are added later. */
+  /** All acknowledged copies, kept so that they can be counted for owner sets added later. */
   readonly #copies: Copy[] = [];
   #open = 0;
 
-  /** `w`: if a set has fewer owners, all of them are needed. */
+  /** In a set with fewer than `w` owners, all owners must acknowledge. */
   constructor(w: number, sets: readonly (readonly number[])[]) {
     this.#w = w;
     for (const owners of sets) this.add(owners);
   }
 
-  /** Adds a set of owners that must hold the write. */
+  /** Adds an owner set in which the write must also reach its quorum. */
   add(owners: readonly number[]): void {
     const needed = Math.min(this.#w, owners.length);
     const tally: Tally = { owners, needed, held: [] };
@@ -43,7 +45,7 @@ export class PutCore {
     for (const copy of this.#copies) count(tally, copy);
   }
 
-  /** The number of copies that count, in the set with the fewest. */
+  /** The lowest number of acknowledged copies in any owner set. */
   get acknowledged(): number {
     return this.#tallies.reduce(
       (least, { held }) => Math.min(least, held.length),
@@ -51,7 +53,7 @@ export class PutCore {
     );
   }
 
-  /** The number of copies needed, in the set that needs most. */
+  /** The highest number of copies that any owner set requires. */
   get needed(): number {
     return this.#tallies.reduce((most, { needed }) => Math.max(most, needed), 0);
   }
@@ -67,7 +69,7 @@ export class PutCore {
     this.#open += 1;
   }
 
-  /** An attempt succeeded: `member` holds the share of `owner`. */
+  /** Records that `member` has stored the write on behalf of `owner`. */
   held(member: number, owner: number): void {
     this.#open -= 1;
     const copy = { member, owner };
@@ -75,7 +77,7 @@ export class PutCore {
     for (const tally of this.#tallies) count(tally, copy);
   }
 
-  /** An attempt ended without a copy. */
+  /** Records a failed attempt. */
   missed(): void {
     this.#open -= 1;
   }

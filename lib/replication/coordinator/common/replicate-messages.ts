@@ -1,12 +1,13 @@
 /**
- * The messages that take copies of a write to other nodes.
+ * Wire format of the messages that replicate a write.
  *
- *   replicate      head | u8 flags | record      -> u8 0, or 1 and the merged record
+ *   replicate      header | u8 flags | record    -> u8 0, or u8 1 and the merged record
  *   replicateAll   for each write: varint length | replicate request
- *                                                -> for each: u8 of `replicated`
- *   hint           head | target node id (20) | record   -> nothing
+ *                                                -> for each: u8 `replicateStatus`
+ *   hint           header | target node id (20) | record   -> empty
  *
- * Records are in their stored form (model/causal/record-codec.ts); heads.ts has the head.
+ * Records use the storage encoding (model/causal/record-codec.ts). The header is defined in
+ * heads.ts.
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -20,11 +21,11 @@ import { addHead, decodeHead, type Head, messageWith } from './heads.ts';
 
 /** Part of the wire format: append only. */
 export const replicateFlags = {
-  /** Answer when it is on the disk. */
+  /** Respond only after the record is synced to disk. */
   synced: 1,
-  /** Answer the merged record if its winner is none that this one has seen. */
+  /** Return the merged record if the sent record has not seen its winning sibling. */
   examine: 2,
-  /** Answer the merged record unless it is this one. */
+  /** Return the merged record if it differs from the sent record. */
   trade: 4,
 } as const;
 
@@ -33,7 +34,7 @@ export function encodeReplicate(head: Head, flags: number, record: Record): Buff
   return addRecord(writer.byte(flags), record).done();
 }
 
-/** Adds a write to a `replicateAll`; `record` is in its stored form. */
+/** Appends a write to a `replicateAll` request. `record` is already encoded. */
 export function addReplicate(body: ByteWriter, head: Head, flags: number, record: Buffer): void {
   const { storageKey } = head.place;
   const keyBytes = varintBytes(storageKey.length) + storageKey.length;
@@ -45,7 +46,7 @@ export function addReplicate(body: ByteWriter, head: Head, flags: number, record
 
 export interface ReplicateRequest extends Head {
   readonly flags: number;
-  /** In its stored form, unread: a view of the message. */
+  /** The encoded record, as a view into the message. */
   readonly bytes: Buffer;
 }
 
@@ -54,15 +55,17 @@ export function decodeReplicate(body: Buffer): ReplicateRequest {
 }
 
 function readReplicate(reader: ByteReader, end: number): ReplicateRequest {
-  // No spread, here and in reads: it would cost as much as all the rest.
+  // Object spread is avoided here and in reads, because it would double the cost of decoding.
   const { layout, flushStamp, place } = decodeHead(reader);
   return { layout, flushStamp, place, flags: reader.byte(), bytes: reader.upTo(end) };
 }
 
-/** The outcome of each write of a `replicateAll`; the first two as in an answer to `replicate`. */
+/**
+ * The status of each write in a `replicateAll`. The first two codes match the `replicate` response.
+ */
 export const replicated = {
   kept: 0,
-  /** And the merged record would have been answered, had it come alone. */
+  /** Stored, but a single `replicate` would have returned the merged record. */
   unseen: 1,
   refused: 2,
 } as const;
@@ -71,7 +74,7 @@ export function decodeReplicateAll(body: Buffer): readonly ReplicateRequest[] {
   return readReplicateAll(new ByteReader('a replicateAll request', body));
 }
 
-/** Up to the end of the message. `goesOn`: called with each. */
+/** Reads requests up to the end of the message, calling `heartbeat` for each. */
 export function readReplicateAll(
   reader: ByteReader,
   goesOn?: () => void,
@@ -94,7 +97,7 @@ const held: Buffer = Buffer.of(0);
 
 /** The values of the record are views of `body`. */
 export function decodeHeld(body: Buffer): Record | undefined {
-  const reader = new ByteReader('an answer to replicate', body);
+  const reader = new ByteReader('a replicate response', body);
   return reader.byte() === 0 ? undefined : decodeRecord(reader.rest());
 }
 

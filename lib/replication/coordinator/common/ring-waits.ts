@@ -1,8 +1,8 @@
 /**
- * What a write waits for before it reads or decides anything: that W can be reached, where a node
- * that has just been let in is still coming up; and that no two nodes name different coordinators
- * of read-modify-writes, where a layout has just been given up. Both last for a ping or two. A
- * write that waits longer than its client has certainly not happened.
+ * Delays a write, before it reads or executes, until the ring is ready. After a node joins, W may
+ * be unreachable until that node is up. After a layout is retired, members may disagree on who
+ * coordinates read-modify-writes. Both states last for a ping or two. A write that times out here
+ * has definitely not been applied.
  */
 import type { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later } from '../../../base/later.ts';
@@ -12,11 +12,14 @@ import type { OperationCounts } from './operation-counts.ts';
 import type { OperationSettings } from './parts.ts';
 import { tooFew } from './unanswered.ts';
 
-/** How long it is worth waiting for an operation. */
+/** The timeout state of a waiting operation. */
 export interface WaitLimit {
-  /** Its client has been told that it did not happen, so it must not. */
+  /**
+   * True once the client has been told that the operation was not applied. It must not run after
+   * that.
+   */
   isOver: boolean;
-  /** Settles then, if there is a wait for it. */
+  /** Resolves on timeout. Created only when something waits for it. */
   over: Deferred<void> | undefined;
 }
 
@@ -36,8 +39,8 @@ export class RingWaits {
   }
 
   /**
-   * Refuses what cannot be held by W. True: it can be once the nodes that have just been let in
-   * have come up.
+   * Returns false if W replicas are reachable, and true if they may be once newly joined nodes are
+   * up. Throws otherwise.
    */
   mustWait(place: Place, w: number): boolean {
     const { ring, counts } = this.#parts;
@@ -49,8 +52,9 @@ export class RingWaits {
   }
 
   /**
-   * Settles once W can be reached and no member that is there coordinates by a layout before this
-   * one, or the time is over. That is in the very turn of the change, so no later write overtakes.
+   * Resolves on timeout, or once W replicas are reachable and no live member coordinates under a
+   * layout older than `version`. Resolves in the same tick as the change, so that no later write
+   * can overtake.
    */
   untilReady(place: Place, w: number, version: number, limit: WaitLimit): Later<void> {
     const { ring } = this.#parts;
@@ -63,7 +67,7 @@ export class RingWaits {
     return changed.then(() => this.untilReady(place, w, version, limit));
   }
 
-  /** What the client is told if W copies are not possible. */
+  /** Returns the error for the client if fewer than W replicas are reachable. */
   #shortage({ slot }: Place, w: number): RedisError | undefined {
     const { ring, settings } = this.#parts;
     for (const owners of ring.ownerSets(slot)) {

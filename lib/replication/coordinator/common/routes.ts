@@ -5,12 +5,15 @@ import type { Request } from '../../../cluster/transport/transport.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { OperationSettings } from './parts.ts';
 
-/** Whether this node coordinates writes of the key. */
+/** True if this node coordinates writes to the key. */
 export function isCoordinatedHere({ ring }: { readonly ring: RingView }, { slot }: Place): boolean {
   return ring.coordinatorOf(slot) === ring.self;
 }
 
-/** For a write that decides on what is there: only owners know that. */
+/**
+ * Returns the candidate coordinators of a read-modify-write, best first. Only owners qualify, since
+ * only they have the current value.
+ */
 export function ownerRoutes(
   { ring }: { readonly ring: RingView },
   { slot }: Place,
@@ -22,7 +25,10 @@ export function ownerRoutes(
     : [...acting, ...owners.filter((owner) => !acting.includes(owner))];
 }
 
-/** For any other write: in a sloppy quorum, fallbacks coordinate it if no owner can. */
+/**
+ * Returns the candidate coordinators of a write that needs no read. With a sloppy quorum, fallbacks
+ * follow the owners.
+ */
 export function allRoutes(
   parts: { readonly ring: RingView; readonly settings: () => OperationSettings },
   place: Place,
@@ -40,9 +46,9 @@ interface RefusingParts {
 }
 
 /**
- * Refuses a write of a peer that another node decides: one that was held up for long, or, while
- * this node does not coordinate yet, one of a node of the first release. That would not wait, and
- * turns to the next owner.
+ * Throws `NotCoordinator` for a forwarded write that another node should coordinate. This applies
+ * if the write was delayed for too long, or if this node is not coordinating yet and the sender
+ * runs release 5394cea, which tries the next owner instead of waiting.
  */
 export function refuseElsewhere(
   { ring, succession }: RefusingParts,

@@ -1,14 +1,14 @@
 /**
- * How many operations of clients are under way at once. A ring that is given more than it can do
- * would otherwise start them all and see them all run into their deadlines; what waits here has not
- * begun, and its deadline neither. The line is bounded by what connections may have in flight.
+ * Limits the number of client operations in flight. Otherwise an overloaded ring would start every
+ * operation and all of them would time out. The deadline of a queued operation has not started yet.
+ * The queue is bounded by the per-connection limits on requests in flight.
  *
- * How many that may be depends on the ring: a node that has just started does a tenth of what it
- * does later, one with a cold disk less. So each operation that ends soon makes room for one more,
- * and each that takes long for some less, held against the fastest of late, since peers may be far
- * away (TCP Vegas: Brakmo and Peterson, 1995).
+ * The limit is adaptive, because capacity varies: a freshly started node has a tenth of its later
+ * throughput, and less with a cold disk. Each fast operation raises the limit by one, and each slow
+ * operation lowers it. Latency is compared with the fastest recent operation, since peers may be
+ * far away (TCP Vegas: Brakmo and Peterson, 1995).
  *
- * What peers forward is never held up here: two full nodes would wait for each other.
+ * Requests forwarded by peers are never throttled, because two saturated nodes would deadlock.
  */
 import { Fifo } from '../../../base/fifo.ts';
 import { Deferred, isLater, type Later, type Listener, tell } from '../../../base/later.ts';
@@ -17,29 +17,34 @@ import type { Clock } from '../../../base/runtime/ports.ts';
 import type { Cohort, UnderWay } from '../../../cluster/leadership/under-way.ts';
 
 export interface ThrottleOptions {
-  /** Operations, whatever the ring can do. */
+  /** Upper bound for the adaptive concurrency limit. */
   readonly max: number;
-  /** The deadline of one operation; they are kept well below it. */
+  /** The timeout of one operation. The throttle keeps latency well below it. */
   deadlineMs(): number;
-  /** Counts every operation. */
+  /** Tracks every operation in flight. */
   readonly underWay: UnderWay;
   readonly longWaits: LongWaits;
 }
 
 const roomMin = 32;
-/** Parts of the deadline: how much an operation may take beyond the fastest, and the fastest. */
+/**
+ * Fractions of the timeout: the latency tolerated above the baseline, and the cap on the baseline.
+ */
 const patience = 0.1;
 const fastestMax = 0.4;
-/** The part of the room that is lost with each slow operation. */
+/** The fraction by which each slow operation lowers the limit. */
 const step = 1 / 256;
-/** By what part the time of the fastest grows with each operation, so that it is forgotten. */
+/** The baseline latency grows by this fraction per operation, so that an old minimum ages out. */
 const forgotten = 0.001;
 
 export class Throttle {
   readonly #clock: Clock;
   readonly #options: ThrottleOptions;
   readonly #waiting = new Fifo<() => void>();
-  /** Those that have had their turn and could not use it; they come before the others. */
+  /**
+   * Operations that were admitted before and had to queue again. They take priority over
+   * `#waiting`.
+   */
   readonly #returning: { readonly number: number; readonly begin: () => void }[] = [];
   #room: number;
   #open = 0;
@@ -52,31 +57,34 @@ export class Throttle {
     this.#room = Math.min(roomMin, options.max);
   }
 
-  /** Whether what is run now will begin later: borrowed bytes won't do. */
+  /**
+   * True if a new operation would be queued, in which case the caller must copy any borrowed
+   * buffers.
+   */
   get isFull(): boolean {
     return this.#open >= this.#room;
   }
 
-  /** Counts an operation that has just begun without asking. */
+  /** Counts an operation that was started without waiting for admission. */
   watch<T>(slot: number, answer: Later<T>): Later<T> {
     return this.#follow(slot, answer, this.#clock.monotonicMs());
   }
 
-  /** Begins now, or in its turn. */
+  /** Starts the operation now, or queues it if the limit is reached. */
   run<T>(slot: number, start: () => Later<T>): Later<T> {
     if (!this.isFull) return this.runNow(slot, start);
     return this.room(slot).then(() => this.runNow(slot, start));
   }
 
-  /** Begins now: the caller has seen that there is room. */
+  /** Starts the operation immediately. The caller must have checked `isFull`. */
   runNow<T>(slot: number, start: () => Later<T>): Later<T> {
     const beganMs = this.#clock.monotonicMs();
     return this.#follow(slot, begun(start), beganMs);
   }
 
   /**
-   * Settles when one more operation may begin, in that very turn. `number`: of one that has had its
-   * turn before; the lowest goes first.
+   * Resolves when one more operation may start, which it must do in the same tick. Requeued
+   * operations pass their `sequence` number and are admitted first, in ascending order.
    */
   room(slot: number, number?: number): Deferred<void> {
     const room = new Deferred<void>();
@@ -102,7 +110,7 @@ export class Throttle {
     return answer;
   }
 
-  /** An operation is over. */
+  /** Records a completed operation and admits queued ones. */
   end({ slot, beganMs, cohort }: Operation, next: 'now' | 'soon' = 'now'): void {
     cohort.end();
     const nowMs = this.#clock.monotonicMs();
@@ -113,7 +121,10 @@ export class Throttle {
     else void Promise.resolve().then(() => this.#beginWaiting());
   }
 
-  /** Those that are over at once call it again: a loop within the loop would fill the stack. */
+  /**
+   * Guards against re-entry: operations that complete synchronously would otherwise overflow the
+   * stack.
+   */
   #beginWaiting(): void {
     if (this.#isBeginning) return;
     this.#isBeginning = true;
@@ -138,7 +149,7 @@ export class Throttle {
   }
 }
 
-/** One that is under way. */
+/** An operation in flight, which notifies the throttle when it completes. */
 class Operation implements Listener<unknown> {
   readonly slot: number;
   readonly beganMs: number;
@@ -156,13 +167,16 @@ class Operation implements Listener<unknown> {
     this.#throttle.end(this);
   }
 
-  /** It may join the hold-back queue in this very turn, before those that wait. */
+  /**
+   * Defers admission, so that the failed operation can enter the reroute queue ahead of queued
+   * operations.
+   */
   onError(): void {
     this.#throttle.end(this, 'soon');
   }
 }
 
-/** What it throws is the failure of its answer. */
+/** Calls `start` and converts a synchronous exception into a rejection. */
 function begun<T>(start: () => Later<T>): Later<T> {
   try {
     return start();

@@ -1,20 +1,20 @@
-/** What a client is told when too few nodes have answered (rule: honest answers). */
+/** The errors returned to clients when a quorum is not reached (rule: honest answers). */
 import { RedisError } from '../../../base/errors.ts';
 import type { PeerError } from '../../../cluster/transport/transport.ts';
 
-/** Nothing has happened, and not enough nodes are there for it. */
+/** Too few replicas are reachable. Nothing was written. */
 export function tooFew(needed: number, reachable: number): RedisError {
   return new RedisError(`CLUSTERDOWN need ${needed} replicas, ${reachable} reachable`);
 }
 
-/** A write was sent, and may have happened. */
+/** The write was sent but did not reach its quorum. It may have been applied. */
 export function uncertain(acknowledged: number, needed: number): RedisError {
   return new RedisError(`UNCERTAIN acknowledged by ${acknowledged} of ${needed} replicas`);
 }
 
-/** What was sent to a member for a client, and got no answer. */
+/** A client request was forwarded to a member that did not respond. */
 export class Unanswered extends RedisError {
-  /** Whether the member may have run it. */
+  /** True if the member may have executed the request. */
   readonly mayHaveHappened: boolean;
 
   constructor({ wasSent, message }: PeerError, what: string) {

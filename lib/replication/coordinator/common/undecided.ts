@@ -1,24 +1,24 @@
 /**
- * Writes that have begun at this node and have not decided yet what becomes of their record: they
- * wait for the ring, for a quorum or for the disk. An EXEC that has a key for itself begins after
- * them.
+ * Tracks writes that have started on this node but have not executed yet, because they are waiting
+ * for the ring, a quorum read or the disk. An EXEC that has locked a key waits for them.
  *
- * One that turns out to lack something when it is to decide begins a line for its key. Later ones
- * join that, and get what they lack meanwhile, but decide in their order.
+ * If a write finds a prerequisite missing when it is about to execute, it starts a queue for its
+ * key. Later writes join the queue. They fetch their prerequisites concurrently but execute in
+ * order.
  */
 import type { Deferred, Later } from '../../../base/later.ts';
 import type { Place } from '../../../storage/records/place.ts';
 
 export class Undecided {
   readonly #writes = new Map<string, Set<Deferred<void>>>();
-  /** The last write in the line of each key that has one. */
+  /** The last write in each key's queue. */
   readonly #lastInLine = new Map<string, Deferred<void>>();
 
   has(place: Place): boolean {
     return this.#writes.size > 0 && this.#writes.has(place.id);
   }
 
-  /** The caller settles `write` through `end`. */
+  /** Registers a write. The caller must later call `end`, which resolves `write`. */
   begin({ id }: Place, write: Deferred<void>): void {
     const others = this.#writes.get(id);
     if (others === undefined) this.#writes.set(id, new Set([write]));
@@ -29,14 +29,14 @@ export class Undecided {
     return this.#lastInLine.size > 0 && this.#lastInLine.has(place.id);
   }
 
-  /** Answers the write before it; undefined: it is the first. */
+  /** Appends `write` to the key's queue and returns its predecessor, if any. */
   joinLine({ id }: Place, write: Deferred<void>): Deferred<void> | undefined {
     const before = this.#lastInLine.get(id);
     this.#lastInLine.set(id, write);
     return before;
   }
 
-  /** It has decided, or never will. Any time, again and again. */
+  /** Marks a write as executed or abandoned. Idempotent and safe to call at any time. */
   end({ id }: Place, write: Deferred<void>): void {
     const writes = this.#writes.get(id);
     if (writes?.delete(write) === true && writes.size === 0) this.#writes.delete(id);
@@ -44,7 +44,7 @@ export class Undecided {
     write.settle();
   }
 
-  /** Settles once those that are under way now have decided. */
+  /** Resolves once the writes now pending on these keys have executed. */
   settled(places: readonly Place[]): Later<void> {
     return places.some((place) => this.has(place)) ? this.#decided(places) : undefined;
   }

@@ -1,16 +1,16 @@
 /**
- * Units of work of this node that have written several keys and are not held by W nodes yet. Until
- * they are, other nodes are told nothing of these keys, and no reader hands on one of them alone:
- * the next one could be shown a part of the unit.
+ * Tracks local multi-key transactions that have not reached W replicas yet. Until they have, this
+ * node does not serve their keys to peers or read-repair them individually, because a later reader
+ * could then see a partial transaction.
  */
 import type { Deferred } from '../../../base/later.ts';
 import type { Place } from '../../../storage/records/place.ts';
 
 export class Undelivered {
-  /** The last unit by the id of each key. */
+  /** The replication outcome of the latest transaction on each key, by key id. */
   readonly #units = new Map<string, Deferred<void>>();
 
-  /** `outcome`: of the delivery. */
+  /** Tracks `keys` until `outcome`, the replication of their transaction, settles. */
   note(keys: Iterable<string>, outcome: Deferred<void>): void {
     const ids = [...keys];
     for (const id of ids) this.#units.set(id, outcome);
@@ -20,7 +20,7 @@ export class Undelivered {
     outcome.listen(end, end);
   }
 
-  /** The delivery of the unit that has written the key, while it is under way. */
+  /** Returns the pending replication of the transaction that wrote the key, if any. */
   of({ id }: Place): Deferred<void> | undefined {
     return this.#units.size === 0 ? undefined : this.#units.get(id);
   }

@@ -1,7 +1,8 @@
 /**
- * What an update makes of a record, as a pure step: the heart of every write without a context of
- * the client's own. A plain write covers all that the coordinating replica holds, the elements of
- * a collection included; EXPIRE, PERSIST and GETEX replace the winner alone and keep its order.
+ * Pure functions that apply an update to a record. They are the core of every write without a
+ * client-supplied context. A plain write supersedes everything that the coordinator's replica
+ * holds, including the elements of a collection. EXPIRE, PERSIST and GETEX replace only the winning
+ * sibling and keep its order.
  */
 import { assert } from '../../../base/assert.ts';
 import { emptyBytes, unborrowed } from '../../../base/bytes.ts';
@@ -39,27 +40,30 @@ import { collectionValue, fillsIn } from '../../../storage/records/fills.ts';
 import type { Decision } from '../../../storage/replica/replica.ts';
 import type { PutRequest, UpdateResult } from './coordinator.ts';
 
-/** A write whose outcome does not depend on what is there. */
+/** A SET whose outcome does not depend on the current value. */
 export type BlindSet = Extract<Update, { kind: 'set' }> & { readonly expireAtMs: number };
 
-/** Elements are merged one by one, so there is nothing that a client could settle. */
+/** Collections are merged element by element, so there are no siblings for a client to resolve. */
 export const noSiblings =
-  'WRONGTYPE the key holds a collection, which has no siblings and no context: its elements are ' +
-  'merged one by one, and read by the commands of its type, or by DYN.GET key FIELD name';
+  'WRONGTYPE the key holds a collection, which has no siblings or context because its ' +
+  'elements are merged individually; read it with the commands for its type or with ' +
+  'DYN.GET key FIELD name';
 
 export interface UpdateLimits extends ApplyLimits {
-  /** Versions of one key. */
+  /** Maximum number of siblings per key. */
   readonly siblingLimit: number;
 }
 
-/** `given`: replaces all that the replica holds as what the write has seen (TRACK). */
+/**
+ * With a `clientContext` (TRACK), the write supersedes only the siblings that the context covers.
+ */
 export function decideUpdate(
   current: Current,
   update: Update,
   limits: UpdateLimits,
   given: VersionVector | undefined,
 ): Decision<UpdateResult> {
-  // What a client has seen of a key says nothing of its elements.
+  // A client's context does not cover the elements of a collection.
   const context = given && !holdsCollection(current.record) ? given : undefined;
   if (context === undefined && readsNothing(update)) return overwrite(current, update);
   const seen = visible(current.record, current.nowMs);
@@ -82,7 +86,7 @@ export function decideUpdate(
   return record === undefined ? { result } : { record, result };
 }
 
-/** A plain write that asks nothing of what is there: it replaces it, unread. */
+/** Replaces the record without reading its value. */
 function overwrite(current: Current, update: BlindSet): Decision<UpdateResult> {
   const dot = current.issue(current.vv);
   const held = { vv: allSeen(current) };
@@ -90,7 +94,10 @@ function overwrite(current: Current, update: BlindSet): Decision<UpdateResult> {
   return { record, result: { applied: true, before: undefined, after: update, vv: record.vv } };
 }
 
-/** DYN.PUT and DYN.DEL: exactly what the client has seen is replaced. */
+/**
+ * Implements DYN.PUT and DYN.DEL, which replace exactly the siblings that the client's context
+ * covers.
+ */
 export function decidePut(
   current: Current,
   request: PutRequest,
@@ -105,7 +112,7 @@ export function decidePut(
   });
   const shown = visible(current.record, current.nowMs);
   if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
-  // Even an expired collection would hide a value, and its elements end with it.
+  // Drop even an expired collection, along with its elements, because it would hide the new value.
   const held = { ...withoutCollections(current.record), vv: allSeen(current) };
   if (value === undefined) {
     const record = remove(holdsCollection(current.record) ? held : current.record, context);
@@ -123,9 +130,10 @@ export function decidePut(
 }
 
 /**
- * A plain write once more, over winners it had not seen; `first`: as it was written before. One
- * that is later by more than the clocks can be `apart` has come after it and stays: a coordinator
- * that stood still, or was cut off, hears of such writes, and its own was repeated by others.
+ * Repeats the plain write `first` so that it supersedes the winning siblings that it had not seen.
+ * A winner that is newer by more than `maxSkew` really was written later, and is kept. A
+ * coordinator sees such writes after a process pause or a network partition, during which its own
+ * write was retried on another node.
  */
 export function decideCovering(
   current: Current,
@@ -144,12 +152,12 @@ export function decideCovering(
   return { record: again, result: { ...result, vv: again.vv } };
 }
 
-/** A later write has seen this one and replaced it. */
+/** True if a later write has seen and replaced the write identified by `dot`. */
 function isSuperseded({ vv, siblings }: Record, dot: Dot): boolean {
   return covered(vv, dot) && !siblings.some((sibling) => compareDots(sibling.dot, dot) === 0);
 }
 
-/** Checked where a write is coordinated; merging never refuses. */
+/** Enforces the sibling limit on the coordinator. Merges on replicas are never rejected. */
 function checkSiblings(current: Current, record: Record, siblingLimit: number): void {
   const { length } = current.record.siblings;
   if (record.siblings.length <= Math.max(length, siblingLimit)) return;
@@ -159,7 +167,10 @@ function checkSiblings(current: Current, record: Record, siblingLimit: number): 
   );
 }
 
-/** A write with a context has seen that and itself; without one, all that the replica holds. */
+/**
+ * Returns the writer's new context: `context` plus this write, or the record's whole version vector
+ * if no context was given.
+ */
 function seenBy(
   current: Current,
   record: Record | undefined,
@@ -181,12 +192,12 @@ function write(
   const fresh = newSibling(current, context);
   if (effect.kind === 'expiry' || update.kind === 'expire') {
     const old = visible(current.record, current.nowMs);
-    assert(old !== undefined, 'an expiry is set on what is there');
+    assert(old !== undefined, 'an expiry can only be set on an existing value');
     const next: Sibling =
       effect.kind === 'expiry'
         ? { ...withAllFills(old, current.record), dot: fresh.dot, expireAtMs: effect.expireAtMs }
         : { ...fresh, kind: siblingKind.tombstone };
-    // A collection has one expiry, whatever two sides of a split have set.
+    // A collection has a single expiry, even if both sides of a network partition set one.
     const siblings = current.record.siblings.filter(
       (one) => one === old || one.kind !== siblingKind.collection,
     );
@@ -202,14 +213,15 @@ function write(
     : put(current.record, context, next);
 }
 
-/** A collection that two sides of a split have made anew has the elements of both. */
+/** A collection recreated on both sides of a network partition keeps the snapshots of both. */
 function withAllFills(shown: Sibling, record: Record): Sibling {
   if (record.siblings.length === 1 || shown.kind !== siblingKind.collection) return shown;
   return { ...shown, bytes: collectionValue(shown.bytes[0] as number, fillsIn(record)) };
 }
 
 /**
- * A delete that finds no winner still ends the losers that a tombstone or an expired value hides.
+ * When a delete finds no visible value, removes any live siblings hidden behind a winning tombstone
+ * or expired value.
  */
 function endLosers(current: Current, update: Update): Record | undefined {
   if (update.kind !== 'delete' || liveSiblings(current.record, current.nowMs).length === 0) {
@@ -219,12 +231,12 @@ function endLosers(current: Current, update: Update): Record | undefined {
   return putCoveringAll({ vv: allSeen(current) }, { ...fresh, kind: siblingKind.tombstone });
 }
 
-/** All that the replica holds of a key, and of its elements. */
+/** Returns a version vector that covers the key and all its elements on this replica. */
 function allSeen({ vv, elements }: Pick<Current, 'elements' | 'vv'>): VersionVector {
   return elements.length === 0 ? vv : join(vv, elements);
 }
 
-/** Whether Redis runs the command on a key of any type. */
+/** True if Redis allows the command on a key of any type. */
 function mayMeetCollection(update: Update): boolean {
   switch (update.kind) {
     case 'set':
@@ -238,7 +250,7 @@ function mayMeetCollection(update: Update): boolean {
   }
 }
 
-/** A value without bytes under a dot of its own. */
+/** Creates an empty sibling with a new dot. */
 function newSibling(current: Current, context: VersionVector | undefined): Sibling {
   return plainSibling(current.issue(context ?? current.record.vv), emptyBytes);
 }
@@ -248,7 +260,7 @@ export function readsNothing(update: Update): update is BlindSet {
   return update.condition === undefined && update.readsOld !== true;
 }
 
-/** The result of a `BlindSet`. What it has seen is read from its row only when asked for. */
+/** The result of a `BlindSet`. Its version vector is decoded lazily from the row. */
 export class Overwritten implements UpdateResult {
   readonly applied = true;
   readonly before = undefined;
@@ -264,7 +276,7 @@ export class Overwritten implements UpdateResult {
   }
 }
 
-/** Whether a command wants the value before the change; copying it costs. */
+/** True if the command needs the previous value. Other commands avoid the cost of copying it. */
 function answersOld(update: Update): boolean {
   switch (update.kind) {
     case 'set':

@@ -1,8 +1,8 @@
 /**
- * The quorum reads before read-modify-writes. Each must build on a read that began after it
- * arrived, and one at a time per key. Those that wait for the same key share the next read: a
- * counter that twenty clients increment costs one round trip for all of them, not twenty in a row.
- * They then run one after another, each on what the one before it made.
+ * Batches the quorum reads that precede read-modify-writes. Each write needs a read that started
+ * after it arrived, and only one read runs per key at a time. Writes waiting on the same key share
+ * the next read, so twenty concurrent increments of a counter cost one round trip instead of
+ * twenty. They then execute in order, each on the result of the previous one.
  */
 import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -14,16 +14,19 @@ interface Waiting {
 }
 
 export class BatchedReads {
-  /** Keys being read, each with the writes that came too late for that read. */
+  /** For each key being read, the writes that arrived after that read started. */
   readonly #reading = new Map<string, Waiting[]>();
   readonly #read: (place: Place, r: number) => Later<Known>;
 
-  /** `read` is asked for the highest R of the writes that share it. */
+  /** `read` is called with the highest R among the writes that share it. */
   constructor(read: (place: Place, r: number) => Later<Known>) {
     this.#read = read;
   }
 
-  /** What a quorum holds. Listeners run in the turn of the answer, in the order of arrival. */
+  /**
+   * Joins the next quorum read of the key. Listeners run in arrival order, in the tick in which it
+   * completes.
+   */
   join(place: Place, r: number): Deferred<Known> {
     const turn = new Deferred<Known>();
     const late = this.#reading.get(place.id);

@@ -1,7 +1,7 @@
 /**
- * What a node does before it decides on keys again (`succession.ts`): it reads its large
- * collections, which takes seconds, and asks other owners what it has missed of them. Those decide
- * on all keys until then.
+ * Warms up a node before it resumes coordinating (`succession.ts`). The node loads its large
+ * collections, which takes seconds, and fetches the changes that it missed from the other owners.
+ * They coordinate all keys in the meantime.
  */
 import { type Later, nothing } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
@@ -18,7 +18,10 @@ interface CatchUpParts {
   readonly system: System;
 }
 
-/** With very many keys it takes longer to find the large ones; the others get their rest then. */
+/**
+ * Time limit for catching up. With very many keys, finding the large collections takes longer, and
+ * the node relieves the other owners without finishing.
+ */
 const catchUpMsMax = 30_000;
 
 export class CatchUp {

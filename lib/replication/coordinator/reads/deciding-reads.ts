@@ -1,10 +1,12 @@
 /**
- * What a decision on a key must know. A write whose node died on the way may be held by one member
- * alone, as after a power cut of all, or still be on its way. A unit of work would be lost by half
- * if one of its keys were decided on without it and the other one with it. So a decision waits for
- * the last messages of a member that is gone; and for a while after a process has ended or begun,
- * all owners are asked that are there, and not R of them. So they are while one of them may lack
- * records that it has held.
+ * Performs the quorum read that precedes a write. If a coordinator died while replicating, for
+ * example in a ring-wide power failure, its last write may exist on only one member or still be in
+ * flight. Half of a transaction would be lost if the next write saw it on one key and missed it on
+ * another.
+ *
+ * The read therefore waits for the last messages of a failed member. It also queries all live
+ * owners instead of R for a while after a process stops or starts, and while any owner may have
+ * lost records.
  */
 import { isLater, type Later } from '../../../base/later.ts';
 import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
@@ -30,11 +32,11 @@ export function readToDecide<T>(
   const owners = ring.ownersOf(place.slot);
   const isUsual = !terms.hasNewMember && !lastMessages.areRecent;
   if (isUsual && !damage.isPossibleAmong(owners)) return read(r);
-  // One that has fallen silent would hold up everything until it counts as down.
+  // Suspect owners are left out, because they would block every write until they are marked down.
   const readMost = (count: number): Later<T> => {
     if (count <= r) return read(r);
     const known = read(count);
-    // One of them may go meanwhile.
+    // An owner may fail during the read, so retry with one fewer.
     return isLater(known) ? known.then(undefined, () => readMost(count - 1)) : known;
   };
   return readMost(owners.filter((owner) => ring.verdict(owner) === 'up').length);

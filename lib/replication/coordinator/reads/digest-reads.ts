@@ -1,11 +1,11 @@
 /**
- * The fast path of a read (Dynamo 4.5). If this node is an owner, it uses its own committed record
- * and asks R-1 other owners only whether they hold the same version. An owner with another version,
- * mostly because a write is under way, answers with its record. All questions to a member in one
- * turn share a message.
+ * The fast path for reads (Dynamo 4.5). If this node is an owner, it reads its own committed record
+ * and asks R-1 other owners only whether they have the same version. An owner with a different
+ * version, usually because a write is in flight, responds with its record. All requests to a member
+ * in one tick share a message.
  *
- * A `QuorumRead` handles all other cases: records that are not in memory, long ones that differ,
- * and members that are slow or have failed.
+ * `QuorumRead` handles the remaining cases: uncached records, large records that differ, and slow
+ * or failed members.
  */
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
@@ -32,22 +32,25 @@ interface DigestParts extends ReadParts {
 /** Converts a read into the caller's result. */
 interface Look<T> {
   /**
-   * The result if all members that were asked hold this row; borrowed. undefined: none of them
-   * holds the key.
+   * Builds the result when all queried members have this row. `row` is borrowed, and undefined if
+   * none of them has the key.
    */
   held(place: Place, row: Buffer | undefined): T;
-  /** `isHeld`: R nodes would show it to any reader. */
+  /**
+   * Builds the result from a merged record. `isReplicated` is true if R nodes already serve its
+   * value.
+   */
   merged(record: Record, isHeld: boolean): T;
-  /** What the caller is told of that, when it may be. */
+  /** Returns the final result, waiting if necessary until it is safe to expose. */
   told(result: T): Later<T>;
-  /** Whether the result must be held by R nodes before it is given. */
+  /** True if the result must be written back to R nodes before it is returned. */
   readonly mustBeHeld: boolean;
 }
 
-/** What a quorum knows of a key, for a write that decides on it. */
+/** The result of the quorum read that precedes a write. */
 export interface Known {
   readonly record: Record;
-  /** False: the newest write in it is still on its way. */
+  /** False if the record's newest write has not reached all queried replicas yet. */
   readonly isHeld: boolean;
 }
 
@@ -85,20 +88,22 @@ export class DigestReads {
     };
   }
 
-  /** The value that a plain GET shows, from R nodes; fails with `-CLUSTERDOWN`. */
+  /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
   read(place: Place, r: number): Later<Visible | undefined> {
     return this.#read(place, r, this.#plain);
   }
 
   /**
-   * The merged record without flushed siblings; fails with `-CLUSTERDOWN`. `source`: a member that
-   * has to be asked, because it has decided writes that others have not heard of yet.
+   * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
+   * member that must be queried because it has executed writes that may not be replicated yet.
    */
   readRecord(place: Place, r: number, source?: number): Later<Record> {
     return this.#read(place, r, this.#whole, source);
   }
 
-  /** For a write, which does not wait for what is on its way; fails with `-CLUSTERDOWN`. */
+  /**
+   * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
+   */
   readKnown(place: Place, r: number): Later<Known> {
     return this.#read(place, r, this.#known);
   }
@@ -132,33 +137,33 @@ interface Question<T> {
   readonly source: number | undefined;
 }
 
-/** The record of another owner. */
+/** An encoded record returned by another owner. */
 interface Other {
   readonly member: number;
   readonly bytes: Buffer;
 }
 
-/** A read that is under way. */
+/** The state of one digest read in flight. */
 class DigestRead<T> implements Bundled {
   readonly answer = new Deferred<T>();
   readonly #parts: ReadParts;
   readonly #question: Question<T>;
   readonly #secondLooks: SecondLooks;
-  /** The version of the layout that is read from. */
+  /** The version of the read layout. */
   readonly #layout: number;
   readonly #isOwner: boolean;
-  /** The result if the others hold the same version. */
+  /** The result to return if all other owners have the same version. */
   readonly #held: T;
-  /** Empty if this node is no owner; every answer is a different version then. */
+  /** The local version. Empty on a non-owner, so that every owner responds with its record. */
   readonly #version: Buffer;
-  /** Records of other owners that differ, in their stored form. */
+  /** The encoded records of owners with a different version. */
   #others: Other[] | undefined;
   /** Owners that hold the same version as this node. */
   readonly #same: number[] = [];
   #missing: number;
   #isLeft = false;
 
-  /** `row`: the row of this node, borrowed; undefined if it is no owner. */
+  /** `row` is the borrowed local row, or undefined if this node is not an owner. */
   constructor(
     parts: ReadParts,
     question: Question<T>,
@@ -204,7 +209,10 @@ class DigestRead<T> implements Bundled {
     this.#leave(asked);
   }
 
-  /** The own record is read again; it can only be newer than before. */
+  /**
+   * Merges the differing records with the local one, which is reread and can only have become
+   * newer.
+   */
   #settleWith(others: readonly Other[], asked: Asked): void {
     const { replica, ring } = this.#parts;
     const { place, r, look } = this.#question;
@@ -234,7 +242,7 @@ class DigestRead<T> implements Bundled {
     else this.answer.settle(told);
   }
 
-  /** Hands over to a quorum read, which has the remaining time. */
+  /** Falls back to a full quorum read with the remaining time. */
   #leave({ atMs }: Asked): void {
     if (this.#isLeft || !this.answer.pending) return;
     this.#isLeft = true;
@@ -252,7 +260,7 @@ function readQuorum<T>(
     .then((record) => look.told(look.merged(record, true)));
 }
 
-/** The value that a plain GET shows of a record. */
+/** Returns the value that GET would return for `record`. */
 export function shownOf(
   parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
@@ -275,13 +283,13 @@ export function countSiblings(
   if (siblings.length > 1) replica.plainReader.readsWithSiblings += 1;
 }
 
-/** How many keys may wait for this; others are left to the next read. */
+/** Maximum number of keys awaiting a recheck. Other keys are left for a later read to repair. */
 const looksMax = 256;
 
 /**
- * Read repair (Dynamo 5) for bundled reads. If owners hold different versions, usually a write is
- * under way to them. So they are read again when it must have ended, and only a remaining
- * difference is repaired.
+ * Read repair (Dynamo 5) for digest reads. A version mismatch usually means that a write is in
+ * flight, so the key is read again after the request timeout and repaired only if the replicas
+ * still differ.
  */
 class SecondLooks {
   readonly #parts: ReadParts;
@@ -292,7 +300,7 @@ class SecondLooks {
     this.#parts = parts;
   }
 
-  /** `r`: how many owners to ask, as the read did. */
+  /** `r` is the quorum of the original read. */
   add(place: Place, r: number): void {
     if (this.#keys.size >= looksMax || this.#keys.has(place.memoryHash)) return;
     this.#keys.add(place.memoryHash);

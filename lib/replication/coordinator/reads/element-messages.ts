@@ -1,16 +1,15 @@
 /**
- * What owners tell each other of the elements of a key.
+ * Wire format of the messages with which owners synchronize the elements of a collection.
  *
- *   elements   known u48 | storage key of the key | the element to go on behind
- *              | how many the sender has in memory varint
- *              | the hash of its slot 2 varints, or nothing
- *   (answer)   number u48; 0: nothing is new to you. Else
- *              u8 1 if there are more | (element, record) each
+ *   request    u48 last sync id | storage key of the collection | element to resume after
+ *              | varint number of elements that the sender has in memory
+ *              | optional: the sender's slot hash, as 2 varints
+ *   response   u48 sync id, or 0 if nothing has changed. Unless 0, it is followed by
+ *              u8 1 if there are more pages | (element, record) pairs
  *
- * What stands behind the element is left out for members that do not know it.
+ * The request fields after the element are omitted for members that do not support them.
  *
- * Keys, elements (the code of their kind, then their name) and records have their length before
- * them.
+ * Keys, elements (type code, then name) and records are length-prefixed.
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -21,13 +20,18 @@ import { type Place, readPlace } from '../../../storage/records/place.ts';
 const usualBytes = 128;
 
 export interface ElementsRequest {
-  /** From the last answer that was complete; 0: none. */
+  /** The sync id of the last complete response, or 0 if there was none. */
   readonly known: number;
   readonly head: Place;
   readonly behind: Buffer;
-  /** How many elements the sender has in memory: it is worth having them ready elsewhere too. */
+  /**
+   * Number of elements that the sender has in memory, so that the receiver can preload a large
+   * collection.
+   */
   readonly ready?: number | undefined;
-  /** What the sender holds in the slot of the key: a member that holds the same has nothing new. */
+  /**
+   * The sender's Merkle hash of the key's slot. A member with the same hash has nothing to send.
+   */
   readonly slotHash?: Hash64 | undefined;
 }
 
@@ -37,7 +41,7 @@ export interface ElementsPage {
   readonly elements: readonly { readonly element: Buffer; readonly record: Buffer }[];
 }
 
-/** Where to begin. */
+/** The cursor that requests the first page of elements. */
 export const fromTheFirst: Buffer = emptyBytes;
 
 export const nothingNew: ElementsPage = { number: 0, hasMore: false, elements: [] };
@@ -50,9 +54,9 @@ export function encodeElementsRequest(request: ElementsRequest): Buffer {
   return writer.done();
 }
 
-/** What it holds is the caller's. */
+/** The result does not reference `body`. */
 export function decodeElementsRequest(body: Buffer): ElementsRequest {
-  const reader = new ByteReader('a request for elements', body);
+  const reader = new ByteReader('an elements request', body);
   const known = reader.u48();
   const head = readPlace(reader);
   const behind = reader.copy(reader.varint());
@@ -74,7 +78,7 @@ export function encodeElementsPage({ number, hasMore, elements }: ElementsPage):
 
 /** Elements and records are views of `body`. */
 export function decodeElementsPage(body: Buffer): ElementsPage {
-  const reader = new ByteReader('the elements of a key', body);
+  const reader = new ByteReader('an elements response', body);
   const number = reader.u48();
   if (number === 0) return nothingNew;
   const hasMore = reader.byte() === 1;

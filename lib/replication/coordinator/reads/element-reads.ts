@@ -1,8 +1,8 @@
 /**
- * Makes sure that this node, which decides on a collection, knows all that a quorum holds of its
- * elements. Usually the others answer that nothing is new (storage/replica/collections/element-news.ts);
- * after a change of the first owner, or of anything else, they send what they hold, which is merged
- * here. Before all of a large collection is sent, the hashes of its slot are compared.
+ * Brings the coordinator's replica of a collection up to date with a read quorum. Usually the other
+ * owners respond that nothing has changed (storage/replica/collections/element-news.ts). Otherwise,
+ * for example after a change of coordinator, they send their elements, which are merged locally.
+ * Slot hashes are compared before a large collection is transferred in full.
  */
 import { copied } from '../../../base/bytes.ts';
 import { NotCoordinator, StoreError } from '../../../base/errors.ts';
@@ -38,21 +38,24 @@ interface ElementParts extends ReadParts {
 }
 type Elements = ElementsPage['elements'];
 
-/** How often two owners are compared, and after which time, until everything is read. */
+/** Number of slot hash comparisons, and the delay between them, before a full transfer. */
 const looksMax = 3;
 const lookAgainMs = 50;
-/** Numbers that are remembered; of others everything is asked for again. */
+/** Maximum number of cached sync ids. A collection whose id was evicted needs a full sync. */
 const knownMax = 100_000;
 
 export class ElementReads {
   readonly #parts: ElementParts;
-  /** The numbers of other members, by member, own epoch, layout and key. */
+  /** The last sync id received, keyed by member, local epoch, layout and key. */
   readonly #known = new LinkedMap<string, number>();
-  /** First readings that are under way, by the same. */
+  /** Initial syncs in flight, keyed like `#syncIds`. */
   readonly #readings = new Map<string, Promise<boolean>>();
-  /** Ids of keys whose own records are unread since there was news, which is told only once. */
+  /**
+   * Ids of keys whose metadata record has not been read since a peer reported changes. Peers report
+   * each change only once.
+   */
   readonly #unread = new Set<string>();
-  /** Ids of keys whose elements are asked for because a plain write is about to end them. */
+  /** Ids of collections being synchronized because a plain write is about to replace them. */
   readonly #ending = new Set<string>();
 
   constructor(parts: ElementParts) {
@@ -60,11 +63,13 @@ export class ElementReads {
   }
 
   /**
-   * Settles once `r` owners hold nothing of the elements that this node does not; or fails. It is
-   * one of them only if it owns the key in the layout that is read from. True: nor of the key
-   * itself, as far as they were asked. `source`: see `DigestReads`.
-   * `least`: so many are enough if others do not coordinate yet. Those read the collection
-   * themselves, so that asking for a large one would take seconds (`catch-up.ts`).
+   * Resolves once this node has every element held by `r` owners, and rejects if too few respond.
+   * This node counts as one of them only if it owns the key in the read layout. The result is true
+   * if the queried owners have no changes to the metadata record either.
+   *
+   * For `source`, see `DigestReads`. `minR` owners suffice if the others are not coordinating yet:
+   * they are still loading their collections, so querying a large one would take seconds
+   * (`catch-up.ts`).
    */
   confirm(
     head: Place,
@@ -75,7 +80,7 @@ export class ElementReads {
     const { ring, hedge, replica, damage } = this.#parts;
     if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
     const owners = ring.ownersOf(head.slot);
-    // A copy with holes is none of a quorum, if there are enough others to make one.
+    // A replica with corrupt rows does not count toward R if the other owners can form a quorum.
     const isHoled = damage.isPossible && this.#hasHoles(head) && least < owners.length;
     const own = owners.includes(ring.self) && !isHoled ? 1 : 0;
     const isLarge = replica.elements.collections.countOf(head) >= largeMin;
@@ -106,7 +111,7 @@ export class ElementReads {
         open -= 1;
         if (member === source) isSourceOpen = false;
         if (answered >= needed && !isSourceOpen) done.settle(isSame && !this.#unread.has(head.id));
-        // The last answer may be one too few, if another owner has failed before it.
+        // The last response may still leave the quorum short, if another owner failed earlier.
         else if (!isAnswer || open === 0) askNext();
       };
       outcomeOf(
@@ -117,7 +122,7 @@ export class ElementReads {
           close(true);
         },
         (error) => {
-          // This node cannot keep what others hold, so another owner has to decide.
+          // This node cannot store the elements, so another owner has to coordinate.
           if (error instanceof StoreError) done.fail(new NotCoordinator());
           else close(false);
         },
@@ -127,7 +132,10 @@ export class ElementReads {
     return done;
   }
 
-  /** As `confirm`, for a plain write: it must see what it can, in place of corrupt rows too. */
+  /**
+   * Like `confirm`, for a write that replaces the collection. That write must supersede as many
+   * elements as possible, so fetched elements also overwrite corrupt rows.
+   */
   async confirmToEnd(head: Place, r: number, least: number): Promise<void> {
     this.#ending.add(head.id);
     try {
@@ -137,17 +145,21 @@ export class ElementReads {
     }
   }
 
-  /** This node has taken over what a quorum holds of the key itself. */
+  /** Records that the key's metadata record has been read from a quorum and merged locally. */
   hasRead({ id }: Place): void {
     this.#unread.delete(id);
   }
 
-  /** False: it had nothing new. The first that asks reads everything, and others wait for that. */
+  /**
+   * Fetches changes from `member` and returns false if there were none. The first caller performs a
+   * full sync, and concurrent callers wait for it.
+   */
   #takeFrom(member: number, head: Place): Later<boolean> {
     const { ring, replica } = this.#parts;
-    // A new owner may have given up the rows that it had when it owned the key before.
+    // A new owner may have dropped the rows that it had when it last owned the key.
     const layout = ring.coordinatorsOf(head.slot).includes(ring.self) ? 0 : ring.version;
-    // After a failed commit this node may lack what it has told the member itself.
+    // The epoch is included because, after a failed commit, this node may lack writes that it sent
+    // to the member.
     const name = `${member} ${replica.actors.epoch} ${layout} ${head.id}`;
     const underWay = this.#readings.size === 0 ? undefined : this.#readings.get(name);
     return after(underWay, () => {
@@ -170,7 +182,8 @@ export class ElementReads {
   #readNews(member: number, head: Place, name: string, known: number): Later<boolean> {
     return this.#ask(member, head, known, fromTheFirst).then(({ number, hasMore, elements }) => {
       if (number === 0) return false;
-      // So much is new that everything is sent, but this node may have heard of it in another way.
+      // There are too many changes for a delta. Compare hashes first, since this node may have them
+      // already.
       if (hasMore) return this.#readAll(member, head, name);
       return this.#merge(this.#parts.ring.idOf(member), head, elements).then(() => {
         this.#remember(name, head, number);
@@ -190,7 +203,7 @@ export class ElementReads {
         this.#mergeUnlike(from, head, page.elements),
       ]);
       if (next === undefined) break;
-      // One of an earlier version begins anew whenever something changes.
+      // Older releases restart the sync whenever the collection changes.
       if (next.number !== number) return this.#readAll(member, head, name);
       page = next;
     }
@@ -199,14 +212,14 @@ export class ElementReads {
   }
 
   /**
-   * The first page of all that the member holds, or an empty one if both hold the same. A write
-   * that has not reached both yet makes them differ for a moment, which is worth waiting for before
-   * a large collection is read.
+   * Returns the first page of the member's elements, or an empty page if the slot hashes match. A
+   * write in flight makes them differ briefly, so the comparison is retried before a large
+   * collection is transferred.
    */
   async #compare(member: number, head: Place): Promise<ElementsPage> {
     const { ring, system, trees } = this.#parts;
     for (let left = looksMax; ; left -= 1) {
-      // The hashes in memory know nothing of rows that have gone bad on the disk.
+      // The in-memory hashes do not reflect rows that were corrupted on disk.
       const mayCompare = ring.allCan('same-slot') && !this.#hasHoles(head);
       const isStored = mayCompare && (await this.#isStored(head));
       const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
@@ -231,7 +244,10 @@ export class ElementReads {
     if (size > knownMax && oldest !== undefined) this.#known.delete(oldest.key);
   }
 
-  /** With a `slotHash` the answer may be that both hold the same, for which nothing is read. */
+  /**
+   * Requests one page. If `slotHash` matches, the member returns an empty page without reading any
+   * rows.
+   */
   #ask(
     member: number,
     head: Place,
@@ -247,7 +263,7 @@ export class ElementReads {
       .then((answer) => decodeElementsPage(copied(answer)));
   }
 
-  /** Whether what this node has decided on the elements is in its storage; false: it has failed. */
+  /** Waits for local writes to the elements to commit. Returns false if the commit failed. */
   #isStored(head: Place): Promise<boolean> {
     const committed = Promise.resolve(this.#parts.replica.drafts.elementsCommitted(head));
     return committed.then(
@@ -256,11 +272,14 @@ export class ElementReads {
     );
   }
 
-  /** `elements`: a page of all, in their order. */
+  /**
+   * Merges the elements that differ locally. `elements` is one page of a full sync, in storage
+   * order.
+   */
   async #mergeUnlike(from: string, head: Place, elements: Elements): Promise<void> {
     const { replica, store } = this.#parts;
     const hasHoles = this.#hasHoles(head);
-    // After a delete the member may still have a million rows that count for nothing.
+    // After a delete, the member may still have millions of superseded rows.
     const unknown = elements.filter(({ element, record }) => {
       const place = placeOfElementKey(head, element);
       if (hasHoles) replica.rows.uncache(place);
@@ -270,7 +289,10 @@ export class ElementReads {
     await this.#merge(from, head, await unlikeElements(store, head, unknown));
   }
 
-  /** What a member holds is news to all others, but not to this node. */
+  /**
+   * Merges elements received from `from`. They are tracked as changes for every peer except that
+   * one.
+   */
   async #merge(from: string, head: Place, elements: Elements): Promise<void> {
     const { replica } = this.#parts;
     const flushStamp = replica.flushed.of(head.db);
@@ -296,7 +318,10 @@ export class ElementReads {
     }
   }
 
-  /** One member may have missed what a corrupt row held, so its repair takes a quorum. */
+  /**
+   * Merges one element. A corrupt local row is first repaired from a quorum, since a single member
+   * may have missed the write that it held.
+   */
   async #mergeOne(place: Place, record: Record): Promise<void> {
     const { replica } = this.#parts;
     try {
@@ -309,7 +334,7 @@ export class ElementReads {
     await replica.absorb(place, record);
   }
 
-  /** Whether this very record is committed here, as far as that is in memory. */
+  /** True if the cache shows that exactly this record is committed locally. */
   #holds(place: Place, record: Buffer): boolean {
     const row = this.#parts.replica.glance(place);
     return row !== undefined && row.length > 0 && recordIn(row).equals(record);

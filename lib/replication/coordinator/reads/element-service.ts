@@ -1,4 +1,6 @@
-/** Answers another owner that has to know all elements of a key (element-reads.ts). */
+/**
+ * Serves the elements of a collection to another owner that is synchronizing it (element-reads.ts).
+ */
 import { copied } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { isSame } from '../../../base/keyed-hash.ts';
@@ -26,7 +28,7 @@ import {
 
 const pageBytes = 512 * 1024;
 const pageRows = 500;
-/** So often rows are read for one page, however few of them are sent. */
+/** Maximum number of cursor reads per page, even if most rows are filtered out. */
 const readsMax = 100;
 
 export interface ElementServiceDeps {
@@ -48,13 +50,13 @@ export class ElementService {
     const { replica } = this.#parts;
     const isFirst = behind.length === 0;
     if (isFirst) replica.readAhead.want(head, ready);
-    // What changes while a reading goes on is told the next time.
+    // Changes made during a paged sync are reported in the next sync.
     const since = isFirst ? replica.elements.news.since(head.id, from, known) : undefined;
     if (since?.isSame === true) return encodeElementsPage(nothingNew);
     return this.#pageFor(from, request, since?.elements).then(encodeElementsPage);
   }
 
-  /** `changed`: the elements that are new to the member, if that is known. */
+  /** `changed` lists the elements modified since the member's last sync, if they are known. */
   async #pageFor(
     from: PeerId,
     { known, head, behind, slotHash }: ElementsRequest,
@@ -77,7 +79,7 @@ export class ElementService {
     return { number, ...(await this.#read({ known, head, behind })) };
   }
 
-  /** All elements of a key, if they are in memory and fit into one page. */
+  /** Returns all elements of a key if they are cached and fit in one page. */
   #atHand(head: Place): ElementsPage['elements'] | undefined {
     const rows = this.#parts.replica.rows.glanceElements(head);
     if (rows === undefined) return undefined;
@@ -92,7 +94,7 @@ export class ElementService {
     return { element: key.subarray(head.storageKey.length), record };
   }
 
-  /** The present state of these elements; undefined: they do not fit into one page. */
+  /** Returns the current records of `elements`, or undefined if they do not fit in one page. */
   async #changed(
     head: Place,
     elements: readonly string[],
@@ -125,7 +127,8 @@ export class ElementService {
       for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
         const rows = await cursor.next(pageRows);
         if (rows.length === 0) return { hasMore: false, elements };
-        // An answer that leaves out a corrupt row would pass for whole: another owner is asked.
+        // Skipping a corrupt row would make the response look complete. Fail, so that another owner
+        // is queried.
         const areSound = rows.every(({ key, value }) => store.sound(key, value));
         if (!areSound) throw new StoreError('corrupt');
         for (const row of this.#withoutDead(head, rows)) {
@@ -140,8 +143,8 @@ export class ElementService {
   }
 
   /**
-   * Leaves out what the key covers, as if it were removed already. The last row stays: the next
-   * page is asked for behind it.
+   * Filters out the elements superseded by the key's version vector. The last row is always kept,
+   * because it is the cursor for the next page.
    */
   #withoutDead(head: Place, rows: readonly Put[]): readonly Put[] {
     const row = this.#parts.replica.glance(head);
@@ -154,7 +157,7 @@ function bytesOf({ key, value }: Put): number {
   return key.length + value.length;
 }
 
-/** The record of a row in its stored form, without what a flush has hidden. */
+/** Returns the encoded record of a row, without flushed siblings. */
 function recordUnder(flushStamp: Stamp, row: Buffer): Buffer {
   if (flushStamp === 0) return recordIn(row);
   return encodeRecord(withoutFlushed(readRecord(row), flushStamp));

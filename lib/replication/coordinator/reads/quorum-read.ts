@@ -1,13 +1,13 @@
 /**
- * Reads from R nodes (Dynamo 4.5). The record comes from this node if it is an owner, else from the
- * nearest one; the others say whether they hold the same. If a member is slow, one more is asked
- * after a short delay; if it fails, at once. Too few answers give `-CLUSTERDOWN`, never "not found"
- * (rule: no guessing).
+ * Reads a record from R nodes (Dynamo 4.5). The full record comes from this node if it is an owner,
+ * and otherwise from the nearest owner; the rest only compare versions. Another member is queried
+ * after a short delay if one is slow, and immediately if one fails. Too few responses result in
+ * `-CLUSTERDOWN`, never in "not found" (rule: no guessing).
  *
- * If a read fails while the ring changes to the next layout, it starts once more with that layout.
+ * A read that fails while the read layout changes is retried with the new layout.
  *
- * Owners that held less than the merged record are repaired after the answer (read repair).
- * Fallbacks are not, because they only have a hint.
+ * Stale owners are updated after the reply (read repair). Fallbacks are not, because they only hold
+ * hints.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -50,41 +50,40 @@ export interface ReadParts extends AskingParts {
   readonly undelivered: Undelivered;
 }
 
-/** How many repairs may be under way; further ones are left to the next read. */
+/** Maximum number of read repairs in flight. Further repairs are left to a later read. */
 const repairsMax = 256;
 
 export interface QuorumReadOptions {
-  /** Now, unless something else has been tried before. */
+  /** The start time of an earlier attempt, if there was one. Defaults to now. */
   readonly startedAtMs?: number | undefined;
-  /** A member whose answer is waited for in any case, unless it fails or is down. */
+  /** A member whose response is always awaited, unless it fails or is down. */
   readonly source?: number | undefined;
 }
 
 export class QuorumRead implements Waiting {
-  /** The merged record; fails with `-CLUSTERDOWN`. */
+  /** Resolves with the merged record, or rejects with `-CLUSTERDOWN`. */
   readonly outcome = new Deferred<Record>();
   readonly #parts: ReadParts;
   readonly #place: Place;
   readonly #core: GetCore;
   readonly #owners: readonly number[];
-  /** Members to ask after all owners were asked. */
+  /** Members to query once all owners have been tried. */
   readonly #fallbacks: readonly number[];
-  /** The version of the layout that is read from. */
+  /** The version of the read layout. */
   readonly #version: number;
   readonly #source: number | undefined;
-  /** Members asked so far. */
   readonly #asked: number[] = [];
-  /** Members that have not answered. */
+  /** Members with an outstanding request. */
   readonly #open: number[] = [];
   readonly #startedAtMs: number;
-  /** Members whose record has been asked for because their version differs. */
+  /** Members whose full record was requested because their version differs. */
   readonly #fetched: number[] = [];
-  /** The size of the largest record that was announced. */
+  /** The largest record size that any member has reported. */
   #recordBytes = 0;
-  /** Owners whose own record is damaged. */
+  /** Owners whose copy of the record is corrupt. */
   readonly #corrupt: number[] = [];
   #hasMended = false;
-  /** Enough have answered; what is left is to let the others know. */
+  /** True once the quorum is reached. Only write-back and read repair remain. */
   #isReached = false;
   #hedgeWait: Wait | undefined;
   #deadlineWait: Wait | undefined;
@@ -126,7 +125,7 @@ export class QuorumRead implements Waiting {
     else this.#hedge();
   }
 
-  /** Cancels all waits, so that they do not keep this read in memory. */
+  /** Cancels the timers so that they do not keep this read in memory. */
   #stopWaiting(): void {
     this.#hedgeWait?.cancel();
     this.#deadlineWait?.cancel();
@@ -138,7 +137,10 @@ export class QuorumRead implements Waiting {
     if (last !== undefined && at < this.#open.length) this.#open[at] = last;
   }
 
-  /** Gets this node's answer first, so that the others need only compare. */
+  /**
+   * Reads the local replica. This happens first, so that the other owners only need to compare
+   * versions.
+   */
   #own(self: number): void {
     this.#open.push(self);
     const done = (answer: Answer | undefined): void => {
@@ -155,7 +157,7 @@ export class QuorumRead implements Waiting {
     outcomeOf(() => this.#ownAnswer(self), done, failed);
   }
 
-  /** undefined if this node is no owner and has no hint. */
+  /** Returns undefined if this node is not an owner and has no hint. */
   #ownAnswer(member: number): Later<Answer | undefined> {
     const { replica, hints, ring, mac } = this.#parts;
     if (this.#owners.includes(member)) {
@@ -170,7 +172,7 @@ export class QuorumRead implements Waiting {
     );
   }
 
-  /** Asks as many more members as are needed beside those that have not answered yet. */
+  /** Queries more members until the responses and outstanding requests add up to R. */
   #askMore(): void {
     while (this.outcome.pending && this.#core.answered + this.#open.length < this.#core.needed) {
       if (!this.#askNext()) return;
@@ -181,7 +183,10 @@ export class QuorumRead implements Waiting {
     return this.#source !== undefined && !this.#asked.includes(this.#source);
   }
 
-  /** This node, the source, then the nearest. */
+  /**
+   * Queries one more member: this node first, then `source`, then the nearest. Returns false if
+   * none is left.
+   */
   #askNext(): boolean {
     const { ring } = this.#parts;
     const member =
@@ -263,7 +268,7 @@ export class QuorumRead implements Waiting {
     if (!this.#mend()) this.#fail(this.#core.complete);
   }
 
-  /** False: all of them have been asked for their records before. */
+  /** Requests the full records of `members`. Returns false if all were already requested. */
   #fetch(members: readonly number[]): boolean {
     const others = members.filter((member) => !this.#fetched.includes(member));
     this.#fetched.push(...others);
@@ -272,8 +277,8 @@ export class QuorumRead implements Waiting {
   }
 
   /**
-   * Repairs corrupt records and reads again, once. A sound record counts toward R, so it must hold
-   * every acknowledged write, or all that is left of them at any owner.
+   * Repairs corrupt replicas and rereads them, at most once. A repaired replica counts toward R, so
+   * it must receive every acknowledged write, or at least every write that survives on any owner.
    */
   #mend(): boolean {
     if (this.#corrupt.length === 0 || this.#hasMended) return false;
@@ -282,7 +287,7 @@ export class QuorumRead implements Waiting {
     if (isAllLeft && core.lacking.length > 0) return this.#fetch(core.lacking);
     const record = core.whole();
     if (record === undefined) return false;
-    // An owner that has never had the key cannot tell that there is none.
+    // An owner that never received the key cannot prove that the key does not exist.
     if (!this.#knowsAll() && !(isAllLeft && record.vv.length > 0)) return false;
     this.#hasMended = true;
     const members = this.#corrupt.splice(0);
@@ -301,7 +306,9 @@ export class QuorumRead implements Waiting {
     return this.#core.complete >= soundCopiesNeeded(this.#parts, this.#place.db);
   }
 
-  /** Ends the read, or gives it more time if a large record was announced. */
+  /**
+   * Fails the read at its deadline, or extends the deadline if a member reported a large record.
+   */
   #expire(): void {
     const { system, settings } = this.#parts;
     const moreMs = timeoutFor(this.#parts, this.#recordBytes) - settings().timeoutMs;
@@ -311,8 +318,8 @@ export class QuorumRead implements Waiting {
   }
 
   /**
-   * Asks one more member if one is slower than usual. In a busy ring all are slow, so the usual
-   * time is relative.
+   * Sends a hedged request if a member is overdue. The threshold is relative to normal latency,
+   * because in a busy ring all members are slow.
    */
   #hedge(): void {
     if (!this.outcome.pending) return;
@@ -335,7 +342,7 @@ export class QuorumRead implements Waiting {
     this.outcome.fail(tooFew(needed, reachable));
   }
 
-  /** Sends the merged record to a stale owner, as a write is sent, but without a new dot. */
+  /** Replicates the merged record to a stale owner, without creating a new dot. */
   #repair(member: number, record: Record, then: () => void): void {
     const { ring, replica, transport, counts, settings, undelivered } = this.#parts;
     const isOnItsWay = undelivered.of(this.#place) !== undefined;
@@ -362,8 +369,8 @@ export class QuorumRead implements Waiting {
 }
 
 /**
- * How many sound copies make up for a damaged one: they hold every acknowledged write, or there are
- * no others.
+ * Returns the number of intact replicas needed to repair a corrupt one: enough to include every
+ * acknowledged write, or else all the others.
  */
 export function soundCopiesNeeded(
   { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },

@@ -1,12 +1,13 @@
 /**
- * The messages by which a node reads what others hold of a key.
+ * Wire format of replica reads.
  *
- *   read      head | u8 mode | version      -> u8 status | version, size or record
- *   compare   for each record: varint layout | storage key | version, their lengths before them
- *                                           -> for each: u8 of `compared`; then for each that is
- *                                              `other`: varint length | record
+ *   read      header | u8 mode | version    -> u8 status | version, size or record
+ *   compare   for each record: varint layout | storage key | version (both length-prefixed)
+ *                                           -> for each: u8 `compareStatus`; then for each
+ *                                              `different`: varint length | record
  *
- * Records are in their stored form (model/causal/record-codec.ts), versions what `versionOf` makes.
+ * Records use the storage encoding (model/causal/record-codec.ts). Versions are computed by
+ * `recordDigest`.
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -18,17 +19,21 @@ import { type Place, viewPlace } from '../../../storage/records/place.ts';
 import { decodeHead, type Head, messageWith } from '../common/heads.ts';
 
 /**
- * record: send what you hold, unless it is large. version: only which. compare: only if it is not
- * this version. whole: send it however large.
+ * Selects what a replica returns for a read.
+ *
+ *   record   the record, unless it is large
+ *   version  only the version
+ *   compare  the record, but only if its version differs from the given one
+ *   whole    the record, regardless of its size
  */
 const readModes = { record: 0, version: 1, compare: 2, whole: 3 } as const;
 export type ReadMode = keyof typeof readModes;
-/** By their codes. */
+/** Read modes indexed by wire code. */
 const modes = Object.keys(readModes) as readonly ReadMode[];
 
 export interface ReadRequest extends Head {
   readonly mode: ReadMode;
-  /** In memory of its own. */
+  /** Copied out of the message, so it may be retained. */
   readonly version: Buffer;
 }
 
@@ -46,8 +51,8 @@ export function decodeRead(body: Buffer): ReadRequest {
 }
 
 /**
- * `nothing`: a node that is no owner and holds no hint of the key. `large`: what it would have sent
- * takes its time, so it is asked for again with a deadline that fits.
+ * `nothing` comes from a non-owner that has no hint for the key. `large` means that the record
+ * would take long to send, so it must be requested again with a longer deadline.
  */
 export type ReadAnswer =
   | { readonly kind: 'nothing' }
@@ -82,10 +87,10 @@ export function encodeReadAnswer(answer: ReadAnswer): Buffer {
   }
 }
 
-/** What it holds is the caller's. */
+/** The result does not reference `body`. */
 export function decodeReadAnswer(body: Buffer): ReadAnswer {
   if (body.length === 1 && body[0] === same[0]) return theSame;
-  const reader = new ByteReader('an answer to read', copied(body));
+  const reader = new ByteReader('a read response', copied(body));
   const code = reader.byte();
   if (code === 0) return { kind: 'nothing' };
   if (code === 2) return { kind: 'version', version: reader.rest() };
@@ -96,12 +101,12 @@ export function decodeReadAnswer(body: Buffer): ReadAnswer {
   throw reader.error(`has the unknown status ${code}`);
 }
 
-/** What a member says of each record of a `compare`. */
+/** The status of each record in a `compare` response. */
 export const compared = {
-  /** It takes longer to say. */
+  /** The member cannot answer immediately, so a full read is needed. */
   unknown: 0,
   same: 1,
-  /** Its own record follows. */
+  /** The versions differ, and the member's record follows. */
   other: 2,
 } as const;
 
@@ -114,12 +119,12 @@ export function writeComparison(
   body.varint(layout).text(storageKey).text(version);
 }
 
-/** Adds the record of a member that holds another version. */
+/** Appends the local record to a `compare` response after a version mismatch. */
 export function addOther(body: ByteWriter, record: Record): void {
   addRecord(body.varint(recordBytes(record)), record);
 }
 
-/** The place and the version are views of the message. */
+/** One entry of a `compare` request. The key and the version are views into the message. */
 export interface Comparison {
   readonly layout: number;
   readonly place: Place;
@@ -127,7 +132,7 @@ export interface Comparison {
 }
 
 export function decodeComparisons(body: Buffer): readonly Comparison[] {
-  const reader = new ByteReader('a comparison', body);
+  const reader = new ByteReader('a compare request', body);
   const comparisons: Comparison[] = [];
   while (!reader.isAtEnd) {
     const layout = reader.varint();
@@ -137,15 +142,15 @@ export function decodeComparisons(body: Buffer): readonly Comparison[] {
   return comparisons;
 }
 
-/** Longer ones are hashed. */
+/** Record states up to this size serve as their own digest. Longer ones are hashed. */
 const plainVersionBytesMax = 64;
 
-/** Equal for equal states of a record, different for different ones. */
+/** Returns a digest that is equal for two replicas exactly when they hold the same state. */
 export function versionOf(record: Record, hash: (bytes: Buffer) => Buffer): Buffer {
   return versionOfState(stateOf(record), hash);
 }
 
-/** `state`: see `stateOf`. */
+/** Like `recordDigest`, for a `state` already computed by `stateOf`. */
 export function versionOfState(state: Buffer, hash: (bytes: Buffer) => Buffer): Buffer {
   return state.length <= plainVersionBytesMax ? state : hash(state);
 }

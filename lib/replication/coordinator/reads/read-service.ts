@@ -1,4 +1,4 @@
-/** Tells other nodes what this one holds of a key. */
+/** Serves peers' reads from the local replica or from hints. */
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { sameBytes } from '../../../base/bytes.ts';
 import { after, type Later } from '../../../base/later.ts';
@@ -31,9 +31,11 @@ export interface ReadServiceDeps {
   readonly undelivered: Undelivered;
 }
 
-/** Sending more takes longer than a request should. */
+/** Larger records may take longer to send than the normal request timeout allows. */
 const largeRecordBytes = 1024 * 1024;
-/** Records in an answer to `compare`; more would delay what is behind it. */
+/**
+ * Maximum total size of the records in a `compare` response. More would delay subsequent messages.
+ */
 const othersBytesMax = 64 * 1024;
 const othersRoomBytes = 1024;
 
@@ -84,7 +86,10 @@ export class ReadService {
     return others === undefined ? codes : Buffer.concat([codes, others.done()]);
   }
 
-  /** undefined: this node is no owner, or cannot say in this turn. */
+  /**
+   * Returns the cached row, or undefined if this node is not an owner or cannot answer in this
+   * tick.
+   */
   #heldBy(layout: number, place: Place): HeldRow | undefined {
     const { replica, ring, undelivered } = this.#parts;
     const isOwner = layout >= ring.oldest && ring.owns(layout, place.slot);
@@ -94,10 +99,10 @@ export class ReadService {
   }
 }
 
-/** What a node holds of a key, decoded as far as it is asked for. */
+/** The local copy of a record. Its fields may be decoded lazily. */
 interface Copy {
   readonly record: Record;
-  /** See `stateOf`. */
+  /** The record's version vector and dots; see `stateOf`. */
   readonly state: Buffer;
   readonly bytes: number;
 }

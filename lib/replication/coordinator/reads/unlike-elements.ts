@@ -1,4 +1,4 @@
-/** Compares a page of the elements that another owner holds with the rows of this one. */
+/** Compares a page of another owner's collection elements with the local rows. */
 
 import { justAbove } from '../../../storage/engine/keys.ts';
 import type { Store } from '../../../storage/engine/store.ts';
@@ -11,9 +11,8 @@ type Elements = ElementsPage['elements'];
 const rowsAtOnce = 1000;
 
 /**
- * Those of these elements that this node does not hold in the same state on its disk. They are of
- * one page, in the order of the storage: so one pass over a range is enough, and a million equal
- * ones cost no search each.
+ * Returns the elements that are missing or different on the local disk. `elements` must be in
+ * storage order, so that one range scan replaces a lookup per element.
  */
 export async function unlikeElements(
   store: Store,

@@ -1,7 +1,7 @@
 /**
- * A read may meet a write that is still on its way: some of the owners it asked hold it, others do
- * not. They get it before the reader does; otherwise the next read, from other owners, could be
- * shown the older value again (Attiya, Bar-Noy and Dolev, 1995).
+ * A read may observe an in-flight write that only some of the queried owners have. The record is
+ * written back to the others before the read returns; otherwise a later read from different owners
+ * could return the older value (Attiya, Bar-Noy and Dolev, 1995).
  */
 import { Deferred, nothing, outcomeOf } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -16,8 +16,8 @@ import { encodeReplicate } from '../common/replicate-messages.ts';
 import type { Undelivered } from '../common/undelivered.ts';
 
 /**
- * Settles once these owners hold the record or cannot be reached, and when the time of a read that
- * began at `sinceMs` is over.
+ * Resolves once each of `members` has stored the record or failed, or at the deadline of the read
+ * that started at `sinceMs`.
  */
 export function writeBack(
   parts: AskingParts & {

@@ -1,10 +1,10 @@
 /**
- * Plain SETs on their way to the nodes that coordinate them. All that a node forwards to a member
- * in one turn share a message, as the copies of writes do (bundled-writes.ts). The receiver handles
- * each as if it had come alone, and answers when it has answers to all.
+ * Forwards plain SETs to their coordinators in batches. All SETs for a member in one tick share a
+ * message, as replicated writes do (bundled-writes.ts). The receiver executes them independently
+ * and responds once all have completed.
  *
- *   request = for each: varint length | what `forward` takes
- *   answer  = for each: u8 outcome; then for each: varint length | result, or text of the refusal
+ *   request  = for each: varint length | `forward` request
+ *   response = for each: u8 outcome; then for each: varint length | result or error text
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -14,7 +14,7 @@ import { PeerError, refusalText } from '../../../cluster/transport/transport.ts'
 import { type Asked, type Bundled, type BundleParts, Bundles } from '../common/bundles.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
 
-/** The longest request sent this way. Longer ones would delay the others in their message. */
+/** Maximum size of a batched request. A larger request would delay the others in its batch. */
 export const forwardBytesMax = 8 * 1024;
 
 const outcomes = { done: 0, refused: 1 } as const;
@@ -26,7 +26,7 @@ export class BundledForwards {
     this.#requests = new Bundles(parts, peerKinds.forwardAll);
   }
 
-  /** As `transport.call` with this body. */
+  /** Like `transport.call`, but sends `body` as part of a batch. */
   ask(member: number, body: Buffer): Deferred<Buffer> {
     const forwarded = new BundledForward(body);
     this.#requests.add(member, forwarded);
@@ -52,7 +52,7 @@ class BundledForward implements Bundled {
     else this.answer.fail(new PeerError('refused', bytes.toString()));
   }
 
-  /** Another coordinator would decide beside the one that was asked. */
+  /** Forwards are never hedged, because two coordinators would then execute the write. */
   late(): void {}
 
   failed(_asked: Asked, error: unknown): void {
@@ -60,12 +60,12 @@ class BundledForward implements Bundled {
   }
 }
 
-/** Answers a bundle; `execute` is given each request in its turn, as a view of `body`. */
+/** Handles a batch by calling `execute` with each request in order, as a view into `body`. */
 export function answerEach(
   body: Buffer,
   execute: (request: Buffer) => Later<Buffer>,
 ): Later<Buffer> {
-  const reader = new ByteReader('forwarded writes', body);
+  const reader = new ByteReader('a batch of forwarded writes', body);
   const answer = new Deferred<Buffer>();
   const codes: number[] = [];
   const results: Buffer[] = [];

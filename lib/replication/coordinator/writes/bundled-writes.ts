@@ -1,10 +1,11 @@
 /**
- * The fast path of a write to its owners (Dynamo 4.5), for the usual case that all of them accept
- * it. All writes to a member in one turn share a message, and the answer confirms each of them.
+ * The fast path for replicating a write (Dynamo 4.5), for the common case in which all owners
+ * accept it. All writes to a member in one tick share a message, and the response acknowledges each
+ * of them.
  *
- * In all other cases a `Replication` takes over, and learns which owners have the write already: if
- * an owner is slow, refuses the write or holds a winner that the write has not seen, or if the
- * layout changes.
+ * The write falls back to a `Replication` if the layout changes, or if an owner is slow, rejects
+ * the write or holds a winning sibling that the write has not seen. Acknowledgements received so
+ * far carry over.
  */
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import type { RedisError } from '../../../base/errors.ts';
@@ -24,7 +25,7 @@ import {
   type ReplicationParts,
 } from './replication.ts';
 
-/** The longest record sent this way. Longer ones would delay the others in their message. */
+/** Maximum size of a batched record. A larger record would delay the others in its batch. */
 export const recordBytesMax = 8 * 1024;
 
 export class BundledWrites {
@@ -37,8 +38,8 @@ export class BundledWrites {
   }
 
   /**
-   * Sends the write; undefined if it needs a `Replication`. `record` is in its stored form; the
-   * caller must not change it.
+   * Sends the write, or returns undefined if it needs a full `Replication`. `record` is already
+   * encoded and must not be modified afterwards.
    */
   start(place: Place, record: Buffer, needs: ReplicationNeeds): Delivery | undefined {
     const { ring } = this.#parts;
@@ -53,7 +54,7 @@ export class BundledWrites {
   }
 }
 
-/** A write that is under way. */
+/** The state of one batched write in flight. */
 class BundledWrite implements Delivery, Bundled {
   readonly outcome = new Deferred<readonly Record[]>();
   readonly #parts: ReplicationParts;
@@ -110,7 +111,7 @@ class BundledWrite implements Delivery, Bundled {
 
   answered({ member, atMs }: Asked, code: number): void {
     const isKept = code === replicated.kept || code === replicated.unseen;
-    // Once the client has its reply, further answers do not matter.
+    // Once the client has its reply, later acknowledgements cannot change the outcome.
     if (isKept && !this.outcome.pending) this.#holders |= this.#bitOf(member);
     else if (code === replicated.kept) this.#heldBy(member);
     else this.#leave(atMs);
@@ -143,8 +144,8 @@ class BundledWrite implements Delivery, Bundled {
   }
 
   /**
-   * Hands over to a `Replication`, also if the client has its reply, because a fallback must keep
-   * the share of an owner that failed.
+   * Falls back to a full `Replication`. This happens even after the client has its reply, because a
+   * hint must be stored for an owner that failed.
    */
   #leave(startedAtMs: number): Replication {
     if (this.#replication !== undefined) return this.#replication;

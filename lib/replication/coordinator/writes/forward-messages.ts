@@ -1,7 +1,7 @@
 /**
- * A write on its way to the node that coordinates it.
+ * Wire format of a write forwarded to its coordinator.
  *
- *   forward   head | u8 op | varint timeoutMs | varint w | varint r | op's own part -> its result
+ *   forward   header | u8 op | varint timeoutMs | varint w | varint r | op payload -> op result
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -29,9 +29,9 @@ export interface ForwardOptions {
 
 const ops = { update: 0, updateWithContext: 1, put: 2, remove: 3 } as const;
 
-/** The same message by another layout. */
+/** Returns a copy of the message with the layout version in its header replaced. */
 export function restamped(body: Buffer, layout: number): Buffer {
-  const reader = new ByteReader('a message about a key', body);
+  const reader = new ByteReader('a message header', body);
   reader.varint();
   const rest = reader.rest();
   return new ByteWriter(headBytesMax + rest.length).varint(layout).bytes(rest).done();
@@ -90,7 +90,7 @@ function readForwarded(reader: ByteReader, op: number, w: number): Forwarded {
   }
 }
 
-/** `after` is left out: undefined for a plain SET, whose sender knows what it wrote. */
+/** Callers omit `after` for a plain SET, because the sender already has the value. */
 export function encodeUpdateResult(result: UpdateResult): Buffer {
   const { applied, before, after, vv } = result;
   const flags = (applied ? 1 : 0) | (before === undefined ? 0 : 2) | (after === undefined ? 0 : 4);
@@ -103,9 +103,9 @@ export function encodeUpdateResult(result: UpdateResult): Buffer {
   return writer.done();
 }
 
-/** What it holds is the caller's. */
+/** The result does not reference `body`. */
 export function decodeUpdateResult(body: Buffer): UpdateResult {
-  const reader = new ByteReader('the result of an update', body);
+  const reader = new ByteReader('an update result', body);
   const flags = reader.byte();
   const vv = readVersionVector(reader);
   const before = (flags & 2) === 0 ? undefined : readVisible(reader);

@@ -27,7 +27,9 @@ export interface ForwardServiceDeps {
 }
 type ForwardRequest = ReturnType<typeof decodeForward>;
 
-/** How much longer than its deadline a request may have been on its way: a ping's period. */
+/**
+ * Allowed error in the measured age of a request, whose clock token may be one ping interval old.
+ */
 const tokenAgeMs = 300;
 
 export class ForwardService {
@@ -35,7 +37,7 @@ export class ForwardService {
   readonly #here: WriteCoordinator;
   readonly #gates: Gates;
 
-  /** `gates`: what an EXEC at this node holds is held against forwarded writes too. */
+  /** Forwarded writes wait on `locks`, so they cannot interleave with a local EXEC. */
   constructor(parts: ForwardServiceDeps, here: WriteCoordinator, gates: Gates) {
     this.#parts = parts;
     this.#here = here;
@@ -43,8 +45,9 @@ export class ForwardService {
   }
 
   /**
-   * Executed here or refused, never passed on; too late is refused, for its sender gave up. `body`:
-   * one of several writes in the message.
+   * Executes or rejects a forwarded write; it is never forwarded again. An expired request is
+   * rejected because its sender has given up. For a batch, `body` is one of the writes in the
+   * message.
    */
   execute(message: Request, body: Buffer = message.body): Later<Buffer> {
     const { from, ageMs } = message;
@@ -60,7 +63,9 @@ export class ForwardService {
     const execute = this.#inTurn(decodeForward(Buffer.from(body)));
     if (!isAhead) return execute();
     const caughtUp = new Deferred<void>();
-    const refusal = new RedisError('CLUSTERDOWN the layout of the request could not be learned');
+    const refusal = new RedisError(
+      'CLUSTERDOWN failed to fetch the ring layout used by the request; nothing was written',
+    );
     outcomeOf(
       () => catchUp(ring.numberOf(from) ?? ring.self),
       () => caughtUp.settle(),
@@ -70,8 +75,9 @@ export class ForwardService {
   }
 
   /**
-   * Executes what has come now once no EXEC holds the key, and this node acts. What it has kept
-   * while it stood still or handed over may have been begun anew at another node.
+   * Returns a function that executes the request once its slot is unlocked and this node is
+   * coordinating. The request is rejected if this node stalled or stepped down meanwhile, because
+   * it may have been retried elsewhere.
    */
   #inTurn(request: ForwardRequest): () => Later<Buffer> {
     const { place, options } = request;

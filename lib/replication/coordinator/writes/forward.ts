@@ -1,10 +1,10 @@
 /**
- * A write handed to the node that coordinates it (rule: honest answers). Refused or never sent, it
- * goes to the next candidate. Once sent and unanswered its outcome is unknown: only a plain SET is
- * repeated then, everything else is `-UNCERTAIN`; both as soon as the coordinator is down. Until
- * then it is waited for: another one would decide beside it.
+ * Forwards a write to its coordinator (rule: honest answers). If the write is rejected or could not
+ * be sent, the next candidate is tried. If it was sent but there is no response, its outcome is
+ * unknown. Once the coordinator is marked down, a plain SET is retried and any other write fails
+ * with `-UNCERTAIN`. Until then the sender waits, to avoid two concurrent coordinators.
  *
- * The receiver executes or refuses it, and never passes it on.
+ * The receiver executes or rejects the write and never forwards it again.
  */
 import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
@@ -34,31 +34,39 @@ interface ForwardParts extends AskingParts {
 }
 
 export interface ForwardPlan<T> {
-  /** Candidates by the layouts that are active now, the best first. */
+  /** Returns the candidate coordinators under the currently active layouts, best first. */
   readonly routes: () => readonly number[];
   readonly needs: Needs;
   readonly repeatable: boolean;
-  /** Whether it may fail with `HandedOver`. */
+  /** True if the caller can reroute the write, so that it may fail with `RerouteRequired`. */
   readonly mayBeginAnew: boolean;
-  /** When the request came: its time began then. By the monotonic clock. */
+  /** Arrival time of the request on the monotonic clock. The timeout counts from here. */
   readonly sinceMs: number;
-  /** The one that counts this write as under way, and is told where it waits. */
+  /**
+   * The group of in-flight operations that counts this write. It tracks which member the write is
+   * waiting for.
+   */
   readonly cohort?: Cohort | undefined;
   readonly what: Forwarded;
   readonly decode: (body: Buffer) => T;
-  /** Executes it at this node. */
+  /** Executes the write on this node. */
   readonly here: () => Later<T>;
 }
 
 /**
- * The coordinator has handed over before it began the write, or goes by a newer layout, so the
- * write is to begin anew (`hold-back.ts`). A node that takes over waits for the writes that others
- * began before, so none of those may wait for that node. The message is for the client if nothing
- * comes of it: another candidate may have been sent the write before, and have run it.
+ * Signals that a write must be rerouted (`hold-back.ts`), because its coordinator stepped down
+ * before starting it or uses a newer layout. The write restarts as a new operation: a node
+ * acquiring leadership waits for all earlier writes, so none of those may wait for that node.
+ *
+ * The message is returned to the client if the retry fails, since an earlier candidate may have
+ * executed the write.
  */
 export class HandedOver extends RedisError {}
 
-/** Part of the time left that the coordinator may use, so that its answer still arrives in time. */
+/**
+ * Fraction of the remaining time given to the coordinator, so that its response arrives before the
+ * deadline.
+ */
 const shareOfTime = 0.9;
 
 class Forwarding<T> {
@@ -70,10 +78,9 @@ class Forwarding<T> {
   #body: Buffer;
   readonly #begunAtMs: number;
   readonly #endAtMs: number;
-  /** Members that were asked. */
   #tried: number[] = [];
   #open = 0;
-  /** The other member whose answer is awaited. */
+  /** The peer whose response is outstanding. */
   #askedOf: number | undefined;
   #failure: RedisError | undefined;
   #version: number;
@@ -96,7 +103,8 @@ class Forwarding<T> {
     if (!this.answer.pending) return;
     const { system, succession } = this.#parts;
     const leftMs = this.#endAtMs - system.clock.monotonicMs();
-    // Its client may have gone on through another node, and later writes may have come.
+    // After a stall, the client may have retried on another node, and later writes may have been
+    // applied.
     const isHeldUp = succession.stoodStillSince(this.#plan.sinceMs);
     const member = leftMs > 0 && !isHeldUp ? this.#next() : undefined;
     if (member === undefined) {
@@ -121,20 +129,26 @@ class Forwarding<T> {
     this.answer.fail(new HandedOver(message, code));
   }
 
-  /** The member takes over, and would keep this until it was over. */
+  /**
+   * True if `member` is acquiring leadership and waiting for this write. Forwarding to it would
+   * deadlock.
+   */
   #isAwaitedBy(member: number): boolean {
     if (!this.#plan.mayBeginAnew || this.#open > 0) return false;
     return this.#parts.terms.awaits(member, this.#begunAtMs);
   }
 
-  /** The best of the routes is the coordinator, if there is one; a large ring has many others. */
+  /**
+   * Returns the next candidate. Tries the current coordinator first, to avoid listing all routes of
+   * a large ring.
+   */
   #next(): number | undefined {
     const tried = this.#tried;
     const first = tried.length === 0 ? this.#parts.ring.coordinatorOf(this.#slot) : undefined;
     return first ?? this.#plan.routes().find((member) => !tried.includes(member));
   }
 
-  /** undefined: for no other member. */
+  /** Records which peer the write is waiting for, or undefined for none. */
   waitsFor(member: number | undefined): void {
     const { cohort } = this.#plan;
     if (this.#askedOf !== undefined) cohort?.countForward(this.#askedOf, this.#slot, -1);
@@ -142,7 +156,7 @@ class Forwarding<T> {
     this.#askedOf = member;
   }
 
-  /** The time is over: what was sent may have happened. */
+  /** Fails the write at its deadline. The outcome is uncertain if a request is outstanding. */
   expire(): void {
     if (!this.answer.pending) return;
     const { w } = this.#plan.needs;
@@ -193,7 +207,7 @@ class Forwarding<T> {
     else this.#fail(this.#failure);
   }
 
-  /** Begins anew by the current layouts if they have changed; else asks the next candidate. */
+  /** Restarts routing if the layout has changed, and otherwise tries the next candidate. */
   #startAgain(): void {
     const { ring } = this.#parts;
     if (!this.answer.pending) return;
@@ -228,7 +242,10 @@ class Forwarding<T> {
     return { error: this.#unanswered(member), goesOn: this.#plan.repeatable };
   }
 
-  /** The member is there and goes on coordinating: another one would decide beside it. */
+  /**
+   * True if the link broke but the member is still up. It remains the coordinator, so no other may
+   * be tried.
+   */
   #isBrokenLink(member: number, error: unknown): boolean {
     if (!(error instanceof PeerError && error.code === 'lost')) return false;
     return !this.#parts.ring.isDown(member);
@@ -237,7 +254,7 @@ class Forwarding<T> {
   #unanswered(member: number): RedisError {
     const name = this.#parts.ring.nameOf(member);
     const { w } = this.#plan.needs;
-    return new RedisError(`UNCERTAIN acknowledged by 0 of ${w} replicas: no answer of ${name}`);
+    return new RedisError(`UNCERTAIN acknowledged by 0 of ${w} replicas: no response from ${name}`);
   }
 
   #noCoordinator(): RedisError {
@@ -270,22 +287,26 @@ function valueBytesOf(what: Forwarded): number {
 
 /** Converts a storage failure on the coordinator `name` to an error for the client. */
 function storageFailure({ code }: StoreError, name: string): RedisError {
-  if (code === 'unknown') return new RedisError(`UNCERTAIN the disk of ${name} failed`);
-  return new RedisError(`CLUSTERDOWN the coordinator ${name} is ${code}`);
+  if (code === 'unknown')
+    return new RedisError(`UNCERTAIN disk failure on ${name}; the write may have been applied`);
+  return new RedisError(`CLUSTERDOWN storage error on coordinator ${name}: ${code}`);
 }
 
-/** The member is there and has too much to do at this moment; the write has not begun. */
+/** True if the member is up but overloaded. The write was not started. */
 function isBusy(error: unknown): boolean {
   if (!(error instanceof PeerError)) return false;
   return error.code === 'overloaded' || isRefusedWith(error, 'busy');
 }
 
-/** Whether the error means that the write has certainly not happened. */
+/** True if the error guarantees that the write was not applied. */
 function isRefusal(error: RedisError): boolean {
   return isUnavailable(error) || error.code === 'not-writable';
 }
 
-/** What was sent anywhere may have happened, whatever others answered. */
+/**
+ * Returns the latest error, unless an earlier attempt was uncertain: that attempt may still have
+ * been applied.
+ */
 export function moreUncertain<T>(before: RedisError | undefined, now: T): RedisError | T {
   return before?.code === 'uncertain' ? before : now;
 }

@@ -1,9 +1,10 @@
 /**
- * Keeps copies of what other nodes have decided: records of this node's own, and hints for others.
+ * Stores writes replicated by other coordinators: records that this node owns, and hints for other
+ * nodes.
  *
- * Acknowledgements come when the record is committed, as firmly as `appendfsync` says; with
- * `synced`, which lets the sender delete a copy, when it is on the disk (rule: synced before
- * deleted).
+ * A write is acknowledged once it is committed, with the durability that `appendfsync` provides.
+ * With the `synced` flag it is acknowledged only after an fsync, because the sender will then
+ * delete its copy (rule: synced before deleted).
  */
 import { emptyBytes, own } from '../../../base/bytes.ts';
 import { RedisError } from '../../../base/errors.ts';
@@ -51,7 +52,10 @@ export class KeepService {
     return this.#from(from, () => this.#replicate(decodeReplicate(body)));
   }
 
-  /** The member that decided it matters only to nodes that compare collections. */
+  /**
+   * Attributes the writes made by `store` to `member`. This is needed only while peers track
+   * changes to collections.
+   */
   #from<T>(member: PeerId, store: () => T): T {
     const { elements } = this.#parts.replica;
     return elements.news.isIdle ? store() : elements.absorbing(member, store);
@@ -62,7 +66,10 @@ export class KeepService {
     return written === undefined ? this.#absorb(request) : written.answer(encodeHeld(undefined));
   }
 
-  /** The usual write, which is stored as it came; undefined: it is something else. */
+  /**
+   * Fast path that stores the encoded record without merging. Returns undefined if it does not
+   * apply.
+   */
   #succeed(request: ReplicateRequest): Pending | undefined {
     const { replica, ring } = this.#parts;
     const { place, flags, layout } = request;
@@ -76,10 +83,10 @@ export class KeepService {
     const { replica, store, ring } = this.#parts;
     const { place, flags, bytes } = request;
     refuseStale(request, ring.version);
-    if (!ring.isOwner(place.slot)) throw new RedisError('ERR this node is no owner of the key');
+    if (!ring.isOwner(place.slot)) throw new RedisError('ERR this node does not own the key');
     replica.hearFlush(place.db, request.flushStamp);
-    // A trade is answered with the merged record once that is committed, and the values in it may
-    // be those that came.
+    // Copy the bytes if the merged record will be returned after the commit, since it may reference
+    // them.
     const kept = (flags & replicateFlags.trade) === 0 ? bytes : own(bytes);
     const brought = decodeRecord(kept);
     const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
@@ -91,14 +98,14 @@ export class KeepService {
     return after(merged, (answer) => store.sync().then(() => answer));
   }
 
-  /** Each as if it had come alone. */
+  /** Handles a batch, treating each write like a separate `replicate` request. */
   replicateAll({ from, body }: Request): Later<Buffer> {
     return this.#from(from, () => this.#replicateAll(decodeReplicateAll(body)));
   }
 
   /**
-   * The answer waits for all. Writes are committed in their order, so of the usual ones it waits
-   * for the last.
+   * Responds once all writes have completed. Commits are ordered, so only the last fast-path write
+   * needs to be awaited.
    */
   #replicateAll(requests: readonly ReplicateRequest[]): Later<Buffer> {
     this.#parts.replica.prefetchOf(requests);
@@ -136,7 +143,7 @@ export class KeepService {
     return answer;
   }
 
-  /** What the sender wants to hear of the merged record. */
+  /** Returns the merged record if the request's flags call for it. */
   #answerTo(brought: Record, held: Record, flags: number): Record | undefined {
     if ((flags & replicateFlags.examine) !== 0) return unseenBy(brought, held);
     if ((flags & replicateFlags.trade) === 0 || isSameRecord(brought, held)) return undefined;
@@ -156,8 +163,8 @@ export class KeepService {
 }
 
 /**
- * The merged record, if a reader of it would see a write that this one has not seen; not if the
- * write has been seen and superseded (rule: the later SET wins).
+ * Returns the merged record if `write` has not seen its winning sibling. Returns undefined if
+ * `write` has itself been superseded (rule: the later SET wins).
  */
 function unseenBy(write: Record, merged: Record): Record | undefined {
   const best = winner(merged.siblings);

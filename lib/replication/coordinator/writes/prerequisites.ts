@@ -1,7 +1,7 @@
 /**
- * What a write may turn out to lack when it decides: what a quorum knows of the key or of its
- * elements, a sound record in the place of a damaged one, or its turn among the writes of its key.
- * The decision is given up before it has changed anything, and made anew once that is there.
+ * Checks and satisfies the prerequisites of a write: a quorum read of the key or its elements, the
+ * repair of a corrupt record, and the execution of earlier writes to the key. If one is missing,
+ * execution aborts before changing anything and is retried once it is available.
  */
 import { RedisError, StoreError } from '../../../base/errors.ts';
 import type { Deferred } from '../../../base/later.ts';
@@ -13,26 +13,31 @@ import type { Place } from '../../../storage/records/place.ts';
 import { QuorumRead } from '../reads/quorum-read.ts';
 import type { WritePlan, WriteTools } from './write-plan.ts';
 
-/** Thrown by a decision on a collection before this node knows all of its elements. */
-const lacksElements = new Error('the elements of a key have to be read first');
-/** Thrown by a decision with a context, where this node may be wrong about a collection. */
-const lacksKey = new Error('the key has to be read first');
-/** Thrown by a decision before that of an earlier write of its key (`undecided.ts`). */
-const comesLater = new Error('an earlier write of the key has to decide first');
+/**
+ * Thrown when a write to a collection executes before its elements have been read from a quorum.
+ */
+const lacksElements = new Error("the collection's elements must be read first");
+/** Thrown when a write has a client context and the local view of a collection may be stale. */
+const lacksKey = new Error('the key must be read first');
+/** Thrown when an earlier write to the same key has not executed yet (`undecided.ts`). */
+const comesLater = new Error('an earlier write to the key must execute first');
 
 export class Prerequisites {
   readonly #tools: WriteTools;
   readonly #place: Place;
   readonly #plan: WritePlan;
   readonly #undecided: Deferred<void>;
-  /** undefined: it is in no line of its key. */
+  /** The write's position in its key's queue, or undefined if it is not queued. */
   #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
   #knowsKey = false;
-  /** The epoch in which it has asked for the elements: a new one may have found rows corrupt. */
+  /**
+   * The epoch in which the elements were read. A new epoch may indicate corrupt rows, and requires
+   * a new read.
+   */
   #knowsElementsIn: number | undefined;
   #isMended = false;
 
-  /** `undecided` settles once the write has decided. */
+  /** `executed` resolves once the write has executed. */
   constructor(tools: WriteTools, place: Place, plan: WritePlan, undecided: Deferred<void>) {
     this.#tools = tools;
     this.#place = place;
@@ -41,8 +46,8 @@ export class Prerequisites {
   }
 
   /**
-   * Throws what `supply` takes, unless the write may decide now. A write over a collection takes
-   * over all that is known of its elements. `elsewhere`: the records of other owners.
+   * Throws an error for `supply` unless the write can execute now. A write that replaces a
+   * collection must supersede all known elements. `remoteRecords` are the records of other owners.
    */
   check(current: Current, elsewhere: readonly Record[], isOwner: boolean): void {
     const records = [current.record, ...elsewhere];
@@ -57,14 +62,15 @@ export class Prerequisites {
     if (this.#inLine?.behind?.pending === true) throw comesLater;
   }
 
-  /** Gets what a decision has lacked. Any other error is thrown again. */
+  /** Satisfies the prerequisite that `error` reports as missing. Rethrows any other error. */
   async supply(error: unknown, elsewhere: readonly Record[]): Promise<void> {
     const { parts } = this.#tools;
     const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
     if (error === comesLater) await this.#inLine?.behind;
     else if (error === lacksKey) await this.#catchUp(r);
     else if (error === lacksElements) {
-      // Elements count as seen only under a key that shows them.
+      // Merge the metadata first: elements count as seen only if the local key record is a
+      // collection.
       for (const record of elsewhere) await parts.replica.absorb(this.#place, record);
       const { epoch } = parts.replica.actors;
       await this.#confirmElements(r);
@@ -75,7 +81,10 @@ export class Prerequisites {
     } else throw error;
   }
 
-  /** As far as others answer: such a write needs no read. */
+  /**
+   * Reads the key from a quorum on a best-effort basis, since a write with a context does not
+   * require a read.
+   */
   async #catchUp(r: number): Promise<void> {
     const { parts } = this.#tools;
     this.#knowsKey = true;
@@ -87,8 +96,9 @@ export class Prerequisites {
   }
 
   /**
-   * A context may cover a collection that this replica has missed, whose elements would outlast it;
-   * and one that has expired here may have got more time.
+   * True if the key must be read first. The context may cover a collection that this replica
+   * missed, whose elements would survive the write. A collection that has expired locally may also
+   * have had its TTL extended.
    */
   #lacksKey({ record }: Current): boolean {
     const { context } = this.#plan;
@@ -97,9 +107,9 @@ export class Prerequisites {
   }
 
   /**
-   * Elements that a write has not seen would outlast it. So where R owners may miss an acknowledged
-   * one, more are asked if they are there. A plain write goes on even if fewer than R answer: else
-   * a fallback would take it, which knows none of the elements.
+   * Reads the collection's elements, since unseen elements would survive the write. If R + W <= N,
+   * more than R owners are queried when available. A plain write proceeds even with fewer than R
+   * responses; otherwise it would go to a fallback, which has none of the elements.
    */
   async #confirmElements(r: number): Promise<void> {
     const { elements, parts } = this.#tools;

@@ -1,16 +1,15 @@
 /**
- * One write from its arrival to its answer (Dynamo 4.5). Its stages in their order:
+ * Coordinates one write from its arrival to its reply (Dynamo 4.5). The stages are:
  *
- *   reachable   W nodes can hold the write; else it waits for newcomers, or is refused
- *   known       a read-modify-write asks a quorum what there is, and decides on that
- *   decided     this replica decides on the record, draws the dot and commits, all in one turn; in
- *               the same turn the record leaves for the other owners
- *   delivered   W nodes hold it
- *   covered     owners turned out to hold a winner that a plain write has not seen: the value is
- *               written once more, over that too, so that the later of two SETs wins whatever the
- *               clocks say
+ * 1. Check that W nodes are reachable. If not, wait for joining nodes or reject the write.
+ * 2. For a read-modify-write, read the current value from a quorum.
+ * 3. In a single tick, execute the write, assign its dot, start the local commit and send the
+ *    record to the other owners.
+ * 4. Wait for W acknowledgements.
+ * 5. If an owner holds a winning sibling that a plain write has not seen, write the value again to
+ *    supersede it, so that the later of two SETs wins despite clock skew.
  *
- * The client is answered by the deadline. What has not been sent by then never will be.
+ * The client gets a reply by the deadline. A write that has not been sent by then is never sent.
  */
 import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
@@ -33,16 +32,16 @@ import { Prerequisites } from './prerequisites.ts';
 import { type Delivery, Replication } from './replication.ts';
 import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
 
-/** What a plain write has done so far, whose value is to be written once more. */
+/** The state that a plain write carries into its second round. */
 export interface FirstRound {
   readonly delivery: Delivery;
-  /** By the monotonic clock. */
+  /** Start time on the monotonic clock. */
   readonly startedAtMs: number;
 }
 
 interface Decided {
   readonly result: UpdateResult;
-  /** undefined: nothing was written. */
+  /** Undefined if nothing was written. */
   readonly delivery: Delivery | undefined;
 }
 
@@ -53,23 +52,26 @@ export class QuorumWrite implements WaitLimit {
   readonly #place: Place;
   readonly #plan: WritePlan;
   readonly #isFirstRound: boolean;
-  /** When its time began. */
+  /** The time from which the request timeout counts. */
   readonly #startedAtMs: number;
-  /** It may have waited for this node to coordinate. */
+  /** When this node started the write, possibly after waiting to become the coordinator. */
   readonly #begunHereAtMs: number;
-  /** What was sent last. */
+  /** The most recent replication of this write. */
   #delivery: Delivery | undefined;
-  /** What the answer is based on, if nothing is written over it. */
+  /** The siblings on which the reply is based, if the write changed nothing. */
   #untouched: readonly Sibling[] = [];
   readonly #decision: Cohort;
-  /** The layout by which it has come to this node. */
+  /** The layout version under which the write was routed to this node. */
   readonly #layout: number;
-  /** Whose share this node keeps, by that layout: its earlier writes of the key lie there. */
+  /**
+   * The owner on whose behalf this node stores the write under `#layout`. Its earlier writes to the
+   * key are in that copy.
+   */
   readonly #share: number;
-  /** Settles once it has decided. */
+  /** Resolves once the write has executed. */
   readonly #undecided = new Deferred<void>();
   readonly #prerequisites: Prerequisites;
-  /** The answer, if it is an error. */
+  /** The error reply of the command, if it produced one. */
   #refusal: RedisError | undefined;
 
   constructor(tools: WriteTools, place: Place, plan: WritePlan, first?: FirstRound) {
@@ -109,7 +111,8 @@ export class QuorumWrite implements WaitLimit {
       (error) => {
         this.#decision.end();
         deadline.cancel();
-        // What has been sent once may be there, whatever has become of the second round.
+        // The first round was already sent, so a failure of the second leaves the outcome
+        // uncertain.
         const isSent = !this.#isFirstRound && isRefusal(error);
         answer.fail(isSent ? this.#lateness() : error);
       },
@@ -133,7 +136,10 @@ export class QuorumWrite implements WaitLimit {
     return lent.pass(this.#place.slot, () => this.#decideInTurn());
   }
 
-  /** Until it has decided, a unit of work that wants the key for itself waits. */
+  /**
+   * Registers the write as pending, so that a transaction that locks the key waits until it has
+   * executed.
+   */
   async #decideInTurn(): Promise<Decided> {
     const { undecided } = this.#tools;
     undecided.begin(this.#place, this.#undecided);
@@ -146,19 +152,19 @@ export class QuorumWrite implements WaitLimit {
   }
 
   #reachable(): Later<void> {
-    // What has been written once cannot be refused any more.
+    // A second round cannot be rejected, because the value has already been written.
     if (!this.#isFirstRound) return undefined;
     return this.#tools.waits.untilReady(this.#place, this.#plan.w, this.#layout, this);
   }
 
-  /** undefined: it does not matter. */
+  /** Performs the quorum read. Returns undefined if the write does not need one. */
   async #known(): Promise<Known | undefined> {
     const { r } = this.#plan;
     if (r === undefined) return undefined;
     const { reads, parts } = this.#tools;
     const { flushed } = parts.replica;
     const known = await reads.join(this.#place, r);
-    // A flush came in between: what was read is gone.
+    // Read again if a flush has invalidated the result.
     return parts.replica.flushed === flushed ? known : this.#known();
   }
 
@@ -177,9 +183,9 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /**
-   * Decides on what this replica and a quorum hold together. A write that changes nothing still
-   * tells its client what is there, be it by an error; so if that is on its way, it is written as
-   * it is, and waited for.
+   * Executes against the merge of the local record and the quorum read. Even a no-op or an error
+   * reveals the current value to the client, so a value that is not fully replicated is written
+   * back before the reply.
    */
   #decideOnKnown(current: Current, known: Known): Decision<UpdateResult> {
     const { replica } = this.#tools.parts;
@@ -201,19 +207,26 @@ export class QuorumWrite implements WaitLimit {
     }
   }
 
-  /** Another node may decide it by now, or may have decided later writes. */
+  /**
+   * True if this node has stepped down or stalled, so another node may have executed this write or
+   * later ones.
+   */
   #isVoid(): boolean {
     const { succession } = this.#tools.parts;
     const hasCeased = succession.hasCeasedSince(this.#begunHereAtMs);
     return hasCeased || succession.stoodStillSince(this.#startedAtMs);
   }
 
-  /** Settles in the turn of the decision; if nothing is sent, once what it is based on is kept. */
+  /**
+   * Resolves in the tick in which the write executes. If nothing is replicated, resolves once the
+   * state that it read is committed.
+   */
   #decide(decide: WritePlan['decide']): Deferred<Decided> {
     const decided = new Deferred<Decided>();
     let delivery: Delivery | undefined;
     const decideAndSend = (current: Current): Decision<UpdateResult> => {
-      if (this.isOver) throw new RedisError('CLUSTERDOWN the time is over');
+      if (this.isOver)
+        throw new RedisError('CLUSTERDOWN the write timed out before it was executed');
       if (this.#isVoid()) throw new NotCoordinator();
       const { record, result } = decide(current);
       const sent = record ?? (this.#plan.sendsAlways ? current.record : undefined);
@@ -237,7 +250,7 @@ export class QuorumWrite implements WaitLimit {
     return decided;
   }
 
-  /** Changes the record of this node, or its hint for an owner that is away. */
+  /** Updates the local record or, on a fallback, the hint for an unavailable owner. */
   #commit(decide: WritePlan['decide']): Later<UpdateResult> {
     const { replica, hints, ring } = this.#tools.parts;
     const { isPlain, r } = this.#plan;
@@ -259,7 +272,7 @@ export class QuorumWrite implements WaitLimit {
     return this.#delivery;
   }
 
-  /** What the client is told when the time is over. */
+  /** Returns the error for the client when the deadline has passed. */
   #lateness(): RedisError {
     if (this.#delivery !== undefined) {
       this.#delivery.expire();
@@ -271,8 +284,8 @@ export class QuorumWrite implements WaitLimit {
 }
 
 /**
- * Owners hold winners that a plain write has not seen: its value is written once more, over those.
- * `unseen`: their records.
+ * Writes the value of a plain write again, superseding the winning siblings that it had not seen.
+ * `unseen` holds the records that the owners returned.
  */
 export function coverUnseen(
   tools: WriteTools,
@@ -282,7 +295,7 @@ export function coverUnseen(
   unseen: readonly Record[],
 ): Deferred<UpdateResult> {
   const [sibling] = first.delivery.record.siblings;
-  assert(sibling !== undefined, 'a plain write has a value');
+  assert(sibling !== undefined, 'a plain write must have a value');
   tools.parts.counts.secondRounds += 1;
   const apart = ticksIn(tools.parts.expiries.spreadMs());
   const decide = (current: Current) => {
@@ -297,16 +310,19 @@ function isRefusal(error: unknown): boolean {
   return error instanceof RedisError || error instanceof StoreError;
 }
 
-/** Whose share of a write this node keeps: its own, or that of the first owner that is away. */
+/**
+ * Returns the owner on whose behalf this node stores a write: itself or, on a fallback, the first
+ * owner that is down.
+ */
 function shareOf({ ring }: WriteParts, { slot }: Place): number {
   if (ring.isOwner(slot)) return ring.self;
   const owners = ring.ownersOf(slot);
   const share = owners.find((owner) => ring.isDown(owner)) ?? owners[0];
-  assert(share !== undefined, 'every partition has an owner');
+  assert(share !== undefined, 'every partition must have an owner');
   return share;
 }
 
-/** What the replica holds, together with what a quorum held. */
+/** Merges the result of a quorum read into the local state. */
 function mergedWith(current: Current, known: Record): Current {
   const record = merge(current.record, known);
   return {

@@ -1,6 +1,6 @@
 /**
- * Repairs a single record for anti-entropy (replication/antientropy/exchange.ts): makes it equal at two owners,
- * or replaces one that this node cannot read.
+ * Single-record repairs for anti-entropy (replication/antientropy/exchange.ts): synchronizing a
+ * record between two owners, and replacing a corrupt local record.
  */
 import type { Later } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
@@ -15,12 +15,12 @@ import { peerKinds } from '../common/peer-kinds.ts';
 import { decodeHeld, encodeReplicate, replicateFlags } from '../common/replicate-messages.ts';
 import { QuorumRead, type ReadParts, soundCopiesNeeded } from '../reads/quorum-read.ts';
 
-/** The time for one record, which may have the longest value; no client waits for it. */
+/** Generous, because the record may hold a value of the maximum size and no client is waiting. */
 const timeoutMs = 30_000;
 
 /**
- * Sends the own record, if any, and merges the answer, so that both sides hold the same unless a
- * write comes. Fails with a PeerError or a StoreError.
+ * Sends the local record, if any, and merges the response. Both nodes then hold the same version,
+ * barring concurrent writes. Fails with a PeerError or a StoreError.
  */
 export async function trade(
   parts: {
@@ -49,7 +49,8 @@ export async function mend(parts: ReadParts, place: Place): Promise<boolean> {
   const needed = soundCopiesNeeded(parts, place.db);
   if (needed < 1) return false;
   const { ring, replica } = parts;
-  // Else what is in memory may be the only copy at hand.
+  // Evict the cached row only if enough other owners are up; otherwise it may be the only intact
+  // copy available.
   if (ring.countUp(ring.ownersOf(place.slot)) > needed) replica.rows.uncache(place);
   try {
     await new QuorumRead(parts, place, needed).start();

@@ -1,16 +1,16 @@
 /**
- * One write on its way to its N owners (Dynamo 4.5, 4.6). It goes to all of them at once; W durable
- * answers from distinct nodes are enough for the client, the rest finish behind it. The share of an
- * owner that is down, refuses or stays silent goes to the next fallback as a hint that names it,
- * which counts toward W (sloppy quorum). Without a fallback, and always under `quorum-strict`, this
- * node keeps a courtesy hint instead, which never counts.
+ * Replicates one write to its N owners (Dynamo 4.5, 4.6). The write is sent to all of them in
+ * parallel. The client gets its reply after W durable acknowledgements from distinct nodes, and the
+ * rest complete in the background. If an owner is down, rejects the write or does not respond, the
+ * next fallback stores a hint for it, which counts toward W (sloppy quorum). Without a fallback,
+ * and always under `quorum-strict`, this node stores a courtesy hint, which does not count.
  *
- * While a layout is being changed the owners are those of both, and W hold it in each (rule: layout
- * change). A write that was under way when this node heard of the next layout, or of which a
- * replica said so, goes to the new owners too before it is done.
+ * During a layout change, the write needs W acknowledgements in each layout (rule: layout change).
+ * If this node learns of a new layout while the write is in flight, directly or from a replica, the
+ * write is also sent to the new owners before it completes.
  *
- * Nothing here draws a dot or decides a value: what is sent is the record that the coordinating
- * replica made, and sending it twice changes nothing.
+ * This class assigns no dots and computes no values. It sends the record that the coordinator
+ * produced, so resending is idempotent.
  */
 import type { RedisError } from '../../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
@@ -49,40 +49,43 @@ export interface ReplicationParts extends AskingParts {
 
 export interface ReplicationNeeds {
   readonly w: number;
-  /** Whether replicas say if they hold a winner that the write has not seen. */
+  /** True if replicas should report a winning sibling that the write has not seen. */
   readonly examine: boolean;
-  /** Whose share this node's own commit is: its own, or as a fallback that of an owner. */
+  /**
+   * The owner for which the local commit counts: this node or, on a fallback, the owner that it
+   * replaces.
+   */
   readonly ownShare: number;
-  /** No other node stands in for an owner, as under `quorum-strict`. */
+  /** Disables fallbacks, as `quorum-strict` does. */
   readonly isStrict?: boolean;
 }
 
-/** What has been done for a write before. */
+/** The progress that a write made on the batched path before falling back. */
 export interface Beginning {
-  /** Owners that have it. */
+  /** Owners that have already acknowledged the write. */
   readonly holders: readonly number[];
   readonly startedAtMs: number;
 }
 
-/** A write on its way, which is told of this node's own commit: one of the W. */
+/** A write being replicated. It is notified of the local commit, which counts toward W. */
 export interface Delivery extends Waiter {
   /**
-   * The records of replicas that hold a winner which the write has not seen (asked for with
-   * `examine`). Fails with `-UNCERTAIN`, because something was sent.
+   * Resolves with the records of replicas whose winning sibling the write has not seen (see
+   * `reportUnseen`). Rejects with `-UNCERTAIN`, because the write has been sent.
    */
   readonly outcome: Deferred<readonly Record[]>;
-  /** The value of the write in memory of its own. */
+  /** The written record. It does not reference borrowed buffers. */
   readonly record: Record;
-  /** What is known of the write so far, for a client that can't be told more. */
+  /** An UNCERTAIN error that reports the acknowledgements received so far. */
   readonly uncertainty: RedisError;
-  /** The time is over; what is under way goes on. */
+  /** Fails `outcome` at the deadline. Requests in flight continue. */
   expire(): void;
 }
 
 interface Refusal {
   readonly error: unknown;
   readonly member: number;
-  /** What the request was stamped with. */
+  /** The layout version with which the request was sent. */
   readonly version: number;
 }
 
@@ -92,26 +95,26 @@ export class Replication implements Delivery, Waiting {
   readonly #place: Place;
   readonly #core: PutCore;
   readonly #flags: number;
-  /** The request, and so the record, in bytes of its own. */
+  /** The encoded request, which holds its own copy of the record. */
   #body: Buffer;
-  /** The version of the newest layout whose owners it goes to. */
+  /** The newest layout version whose owners are included. */
   #version: number;
   #owners: readonly number[];
   readonly #unseen: Record[] = [];
-  /** Owners that have answered, or need not. */
+  /** Owners that have responded or need no request. */
   readonly #heard: number[];
-  /** Owners for which a hint was sent or kept. */
+  /** Owners for which a hint has been sent or stored. */
   readonly #standsIn: number[] = [];
-  /** Fallbacks that were asked. */
+  /** Fallbacks that have already been used. */
   readonly #fallbacks: number[] = [];
   #hintCounted = false;
-  /** Whose share this node's own commit is. */
+  /** The owner for which the local commit counts. */
   readonly #ownShare: number;
   readonly #isStrict: boolean;
   readonly #startedAtMs: number;
   #secondLook: Wait | undefined;
 
-  /** Sends a record to the owners; it is borrowed for the turn. */
+  /** Starts replicating `record`, which is borrowed for the current tick. */
   static start(
     parts: ReplicationParts,
     place: Place,
@@ -123,7 +126,7 @@ export class Replication implements Delivery, Waiting {
     return replication;
   }
 
-  /** `record` is borrowed for the turn. */
+  /** `record` is borrowed for the current tick. */
   constructor(
     parts: ReplicationParts,
     place: Place,
@@ -156,7 +159,7 @@ export class Replication implements Delivery, Waiting {
     return decodeRecord(bytes);
   }
 
-  /** Sends to every owner that does not have it. */
+  /** Sends the write to every owner that has not acknowledged it. */
   start(): void {
     const { ring, hedge } = this.#parts;
     const ownShare = this.#ownShare;
@@ -193,7 +196,7 @@ export class Replication implements Delivery, Waiting {
     const timeoutMs = timeoutFor(this.#parts, this.#body.length);
     transport.call(ring.idOf(owner), peerKinds.replicate, this.#body, timeoutMs).listen(
       (answer) => {
-        // As a rule the client has its reply by now, and nothing is left to learn.
+        // Usually the client already has its reply, and this response no longer matters.
         if (!this.outcome.pending) return;
         this.#heard.push(owner);
         if (answer[0] !== 0) {
@@ -213,7 +216,10 @@ export class Replication implements Delivery, Waiting {
     if (ring.verdict(owner) === 'suspect') this.#standIn(owner);
   }
 
-  /** This node has become an owner since it began as a fallback. */
+  /**
+   * Stores the record locally, because this node started as a fallback and has since become an
+   * owner.
+   */
   #holdHere(): void {
     const { ring, replica } = this.#parts;
     this.#heard.push(ring.self);
@@ -224,7 +230,10 @@ export class Replication implements Delivery, Waiting {
     );
   }
 
-  /** Another node keeps the owner's share; with none to do so, a slow owner is waited for. */
+  /**
+   * Stores a hint for `owner`. If the owner is merely slow and there is no fallback, keeps waiting
+   * instead.
+   */
   #standIn(owner: number): void {
     if (this.#standsIn.includes(owner)) return;
     const mayAnswer = !this.#heard.includes(owner) && !this.#parts.ring.isDown(owner);
@@ -266,7 +275,9 @@ export class Replication implements Delivery, Waiting {
     });
   }
 
-  /** A member that uses a newer layout is asked again once this node uses it too. */
+  /**
+   * Handles a failed request. If the member has a newer layout, retries after adopting that layout.
+   */
   #again(refusal: Refusal, again: () => void, giveUp: () => void): void {
     const { error, member, version } = refusal;
     const goOn = (): void => {
@@ -283,7 +294,7 @@ export class Replication implements Delivery, Waiting {
     }
   }
 
-  /** Sends it to the owners of the newest layout, too. */
+  /** Extends the write to the owners in the newest layout. */
   #extend(): void {
     const { ring } = this.#parts;
     const { record } = this;
@@ -300,7 +311,9 @@ export class Replication implements Delivery, Waiting {
     }
   }
 
-  /** A coordinator that is a fallback itself is one of those asked already. */
+  /**
+   * Returns an unused fallback that is up. A coordinator that is itself a fallback counts as used.
+   */
   #nextFallback(owner: number): number | undefined {
     const { ring, settings } = this.#parts;
     if (this.#isStrict || settings().strict) return undefined;
@@ -309,7 +322,7 @@ export class Replication implements Delivery, Waiting {
       .find((member) => !this.#fallbacks.includes(member) && ring.verdict(member) === 'up');
   }
 
-  /** A member that is slower than usual need not be waited for. */
+  /** Hedges by storing hints for owners that are slower than usual. */
   waited(): void {
     if (!this.outcome.pending) return;
     const { ring, hedge, system } = this.#parts;
@@ -321,7 +334,10 @@ export class Replication implements Delivery, Waiting {
     this.#judge();
   }
 
-  /** An owner may hold a winner that has to be covered, of which a fallback knows nothing. */
+  /**
+   * True if a sloppy write should still wait for an owner that is not overdue. Unlike a fallback,
+   * the owner may report a winning sibling that must be superseded.
+   */
   #awaitsOwner(): boolean {
     if (this.#flags === 0 || !this.#hintCounted) return false;
     const { ring, system } = this.#parts;
@@ -372,8 +388,8 @@ export class Replication implements Delivery, Waiting {
 const noMembers: readonly number[] = [];
 
 /**
- * Writes here once the decision is over that the write began with. That one still reads the row
- * which it replaces, and the cache may put another one in its place.
+ * Defers a local write until the current write has finished executing. That write is still reading
+ * the row that it replaces, and the cache could reuse the row's memory.
  */
 export function behindDecision<T>(write: () => Later<T>): Promise<T> {
   return Promise.resolve().then(write);

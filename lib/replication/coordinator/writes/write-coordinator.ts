@@ -1,13 +1,13 @@
 /**
- * The writes that this node coordinates, as an owner or, when no owner can be reached, as a
- * fallback that writes into its hint (Dynamo 4.5, 4.6).
+ * Executes the writes that this node coordinates. It does so as an owner or, when no owner is
+ * reachable, as a fallback that writes to a hint (Dynamo 4.5, 4.6). There are three kinds:
  *
- *   plain        SET covers all that this replica holds. Nearly all writes are such, so what is in
- *                memory is overwritten without decoding it (`overwrite`).
- *   contextual   DYN.PUT, DYN.DEL and tracked SETs cover exactly what their client has seen.
- *   read-modify  reads a quorum first and decides on that.
+ * - A plain SET supersedes everything on this replica. It is by far the most common, so `overwrite`
+ *   replaces the cached record without decoding it.
+ * - DYN.PUT, DYN.DEL and tracked SETs supersede exactly the siblings in the client's context.
+ * - A read-modify-write first reads the value from a quorum.
  *
- * `overwrite` borrows its bytes for the call. `update` and `put` may run later, so their bytes are
+ * `overwrite` borrows its buffers for the call. `update` and `put` may run later and must be given
  * copies (`borrowed.ts`).
  */
 import { RedisError } from '../../../base/errors.ts';
@@ -40,14 +40,14 @@ import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
 export interface Needs {
   readonly w: number;
   readonly r: number;
-  /** When the time of the request began, by the monotonic clock; left out: now. */
+  /** Start of the request timeout on the monotonic clock. Defaults to now. */
   readonly sinceMs?: number;
 }
 
 export class WriteCoordinator {
   readonly #tools: WriteTools;
 
-  /** `lent`: what units of work hold. */
+  /** `txnLocks` are the slot locks held by transactions. */
   constructor(parts: WriteParts, reads: DigestReads, elements: ElementReads, lent: Gates) {
     this.#tools = {
       lent,
@@ -63,14 +63,14 @@ export class WriteCoordinator {
   }
 
   /**
-   * The usual SET, over what is in memory. `value` is borrowed for the call. undefined: there is
-   * more to it, so this is for `update`.
+   * Fast path for a plain SET of a cached record. `value` is borrowed for the call. Returns
+   * undefined if the caller must use `update` instead.
    */
   overwrite(place: Place, value: BlindSet, w: number): Later<UpdateResult> | undefined {
     const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
     const { ring, replica, system, decisions } = parts;
     if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
-    // It would overtake an earlier one that has had to wait.
+    // Do not overtake an earlier write to the key that is still waiting.
     if (!ring.isOwner(place.slot) || undecided.has(place)) return undefined;
     const written = replica.overwrite(place, value);
     if (written === undefined) return undefined;
@@ -104,7 +104,7 @@ export class WriteCoordinator {
     );
   }
 
-  /** `context`: exactly what the client has seen is replaced. */
+  /** With a `context`, replaces exactly the siblings that the client has seen. */
   update(
     place: Place,
     update: Update,
@@ -129,7 +129,7 @@ export class WriteCoordinator {
     });
   }
 
-  /** Answers the client's context and the write itself. */
+  /** Returns the client's context plus the new write. */
   put(place: Place, request: PutRequest, { w, sinceMs }: Omit<Needs, 'r'>): Later<VersionVector> {
     const { replica, settings } = this.#tools.parts;
     const written = this.#write(place, {
@@ -146,7 +146,7 @@ export class WriteCoordinator {
     return written.then(({ vv }) => vv);
   }
 
-  /** Settles once the writes of these keys that are under way here have decided. */
+  /** Resolves once the writes now pending on these keys have executed. */
   settled(places: readonly Place[]): Later<void> {
     return this.#tools.undecided.settled(places);
   }

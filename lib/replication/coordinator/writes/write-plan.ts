@@ -1,4 +1,4 @@
-/** What a write of a ring is to do, and what it does it with (quorum-write.ts). */
+/** The parameters and dependencies of a quorum write (quorum-write.ts). */
 
 import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
 import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
@@ -28,7 +28,7 @@ export interface WriteParts extends ReadParts, ReplicationParts {
   readonly terms: TermsView;
 }
 
-/** What all writes of a node share. */
+/** State shared by all writes that a node coordinates. */
 export interface WriteTools {
   readonly parts: WriteParts;
   /** Read-modify-writes that wait for the same key share a read. */
@@ -36,28 +36,31 @@ export interface WriteTools {
   readonly waits: RingWaits;
   readonly elements: ElementReads;
   readonly undecided: Undecided;
-  /** Slots that units of work have for themselves: all writes wait. */
+  /** Slot locks held by transactions. All writes to a locked slot wait. */
   readonly lent: Gates;
   readonly bundledWrites: BundledWrites;
 }
 
 export interface WritePlan {
-  /** Durable copies needed. */
+  /** Number of durable copies required. */
   readonly w: number;
-  /** The length of the value: a long one has more time. */
+  /** Size of the value. Large values get a longer timeout. */
   readonly valueBytes: number;
-  /** When its time began, by the monotonic clock; left out: now. */
+  /** Start of the request timeout on the monotonic clock. Defaults to now. */
   readonly sinceMs?: number | undefined;
-  /** What becomes of the record. Runs at most once for each time that it is written. */
+  /** Computes the new record. Runs at most once per round. */
   readonly decide: (current: Current) => Decision<UpdateResult>;
-  /** Replicas that a read-modify-write reads first; left out: it reads none. */
+  /** The read quorum of a read-modify-write. Omitted if the write needs no read. */
   readonly r?: number;
-  /** What its client has seen, if it replaces exactly that. */
+  /** The client's causal context, if the write replaces exactly the siblings in it. */
   readonly context?: VersionVector | undefined;
-  /** A plain write: it replaces a damaged record, and covers winners that it has not seen. */
+  /**
+   * True for a plain SET, which overwrites a corrupt record and supersedes winning siblings that it
+   * has not seen.
+   */
   readonly isPlain?: boolean;
   /** W nodes must hold the record even if this write changes nothing. */
   readonly sendsAlways?: boolean;
-  /** Records of other owners that are known already. */
+  /** Records already received from other owners. */
   readonly elsewhere?: readonly Record[];
 }
