@@ -1,14 +1,14 @@
 /**
- * Walks over bytes that may hold anything, for the codecs of what is stored and sent. It never
- * reads beyond the end it was given and hands out views: nothing is allocated by a length that the
- * bytes only announce. Whatever is wrong with them is a CodecError that names the thing being read.
+ * A bounds-checked reader for decoding untrusted bytes from disk or the network. It returns views
+ * of its input, so a bogus length field cannot cause a large allocation. Malformed input throws a
+ * `CodecError` that names the structure being decoded.
  */
 import { assert } from './assert.ts';
 import { byteAt, copied, readStamp, readU48, stampBytes, u48Max, viewOf } from './bytes.ts';
 
 const u48Bytes = 6;
 
-/** Bytes from outside that this version cannot read, or that are not in their canonical form. */
+/** Thrown when input is malformed, is in an unknown format or is not canonically encoded. */
 export class CodecError extends Error {
   constructor(text: string) {
     super(text);
@@ -19,14 +19,17 @@ export class CodecError extends Error {
 export class ByteReader {
   readonly #noun: string;
   readonly #source: Buffer;
-  /** The memory of the source; set by the first call that needs a view. */
+  /** The source's underlying `ArrayBuffer`, cached when the first view is created. */
   #memory: ArrayBufferLike | undefined;
   readonly #end: number;
   at: number;
 
-  /** `noun` is what the bytes should be (`a record`), for the errors. */
+  /** `subject` describes the input in error messages, for example "a record". */
   constructor(noun: string, source: Buffer, start = 0, end: number = source.length) {
-    assert(start >= 0 && start <= end && end <= source.length, `${noun} lies within its bytes`);
+    assert(
+      start >= 0 && start <= end && end <= source.length,
+      `the range of ${noun} must lie within its buffer`,
+    );
     this.#noun = noun;
     this.#source = source;
     this.#end = end;
@@ -37,13 +40,13 @@ export class ByteReader {
     return this.at === this.#end;
   }
 
-  /** Bytes that have not been read. */
+  /** Number of unread bytes. */
   get left(): number {
     return this.#end - this.at;
   }
 
   need(count: number): void {
-    if (count > this.#end - this.at) throw this.error('ends too early');
+    if (count > this.#end - this.at) throw this.error('is truncated');
   }
 
   byte(): number {
@@ -52,7 +55,7 @@ export class ByteReader {
     return byteAt(this.#source, this.at - 1);
   }
 
-  /** LEB128 in its shortest form, below 2^35. */
+  /** Reads a LEB128 integer below 2^35. Only the shortest encoding is accepted. */
   varint(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 35; scale *= 128) {
@@ -61,7 +64,7 @@ export class ByteReader {
       if (byte === 0 && scale > 1) throw this.notCanonical();
       if (byte < 128) return value;
     }
-    throw this.error('has a length above all limits');
+    throw this.error('has an out-of-range length');
   }
 
   u48(): number {
@@ -70,30 +73,32 @@ export class ByteReader {
     return readU48(this.#source, this.at - u48Bytes);
   }
 
-  /** A safe integer of seven bytes. */
+  /** Reads a timestamp: a safe integer stored in seven bytes. */
   stamp(): number {
     this.need(stampBytes);
     const value = readStamp(this.#source, this.at);
-    if (!Number.isSafeInteger(value)) throw this.error('has a stamp above all limits');
+    if (!Number.isSafeInteger(value)) throw this.error('has an out-of-range timestamp');
     this.at += stampBytes;
     return value;
   }
 
-  /** A wall clock in ms, in the room of a stamp; above 0..2^48-1 there is no agenda for it. */
+  /**
+   * Reads a seven-byte wall-clock time in ms. Values above 2^48-1 are rejected because the cleanup
+   * index cannot store them.
+   */
   instant(): number {
     const atMs = this.stamp();
-    if (atMs > u48Max) throw this.error('has an instant above all limits');
+    if (atMs > u48Max) throw this.error('has an out-of-range time');
     return atMs;
   }
 
-  /** Signed, eight bytes. */
   int64(): bigint {
     this.need(8);
     this.at += 8;
     return this.#source.readBigInt64BE(this.at - 8);
   }
 
-  /** The next `length` bytes, as a view. */
+  /** Returns a view of the next `length` bytes. */
   bytes(length: number): Buffer {
     this.need(length);
     this.#memory ??= this.#source.buffer;
@@ -102,35 +107,35 @@ export class ByteReader {
     return viewOf(this.#memory, offset, length);
   }
 
-  /** The next `length` bytes, copied as `copied` does. */
+  /** Returns a short-lived copy of the next `length` bytes (see `pooledCopy`). */
   copy(length: number): Buffer {
     this.need(length);
     this.at += length;
     return copied(this.#source, this.at - length, this.at);
   }
 
-  /** A view of what was read since `start`. */
+  /** Returns a view of the bytes from `start` to the current offset. */
   since(start: number): Buffer {
     return this.#source.subarray(start, this.at);
   }
 
-  /** A view of everything before `end`. Fails if the reader is beyond it already. */
+  /** Reads up to offset `end` and returns a view. Throws if the reader is already past `end`. */
   upTo(end: number): Buffer {
-    if (end < this.at) throw this.error('has a part that is longer than it says');
+    if (end < this.at) throw this.error('has a field that exceeds its declared length');
     return this.bytes(end - this.at);
   }
 
-  /** A view of everything that is left. */
+  /** Reads all remaining bytes and returns a view of them. */
   rest(): Buffer {
     return this.bytes(this.#end - this.at);
   }
 
   finish(): void {
-    if (this.at !== this.#end) throw this.error('has bytes behind its end');
+    if (this.at !== this.#end) throw this.error('has trailing bytes');
   }
 
   notCanonical(): CodecError {
-    return this.error('is not in its canonical form');
+    return this.error('is not canonically encoded');
   }
 
   error(text: string): CodecError {

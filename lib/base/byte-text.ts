@@ -1,12 +1,13 @@
 /**
- * Text that may hold any bytes, for what operators write down: passwords, paths. What is UTF-8
- * reads as usual; a byte that is not becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's
- * `surrogateescape`, so that `bytesOf(textOf(bytes))` is always the same bytes.
+ * Lossless conversion between bytes and strings, for configuration values such as passwords and
+ * paths. Valid UTF-8 decodes normally. Every other byte becomes a lone surrogate (U+DC80 to
+ * U+DCFF), as in Python's `surrogateescape`, so `encodeLossless(decodeLossless(bytes))` always
+ * returns the original bytes.
  */
 const replacement = '\ufffd';
 const surrogates = 0xdc00;
 
-/** One well-formed UTF-8 sequence or run of ASCII, else one byte, in latin1. */
+/** In a latin1 string, matches a run of ASCII, one valid UTF-8 sequence or one invalid byte. */
 const sequence = new RegExp(
   [
     '[\\x00-\\x7f]+',
@@ -43,7 +44,7 @@ export function bytesOf(text: string): Buffer {
   );
 }
 
-/** Whether the text is all UTF-8, so that other programs read it as it is. */
+/** True if the string contains no escaped bytes, so other programs can read it as UTF-8. */
 export function isPlain(text: string): boolean {
   return !/[\udc80-\udcff]/u.test(text);
 }

@@ -1,4 +1,4 @@
-/** Builds a message part by part, in one buffer that grows as needed. */
+/** Builds a binary message field by field in a buffer that grows as needed. */
 import {
   copyInto,
   room,
@@ -16,7 +16,7 @@ export class ByteWriter {
   #target: Buffer;
   #length = 0;
 
-  /** `roomBytes`: what the message will take, roughly. */
+  /** `initialCapacity` is an estimate of the message size in bytes. */
   constructor(roomBytes: number) {
     this.#target = room(roomBytes);
   }
@@ -61,14 +61,14 @@ export class ByteWriter {
     return this.varint(value.length).bytes(value);
   }
 
-  /** `write` fills `length` bytes from the offset it is given. */
+  /** Reserves `length` bytes and calls `write` to fill them in. */
   fill(length: number, write: (target: Buffer, offset: number) => void): this {
     const at = this.#take(length);
     write(this.#target, at);
     return this;
   }
 
-  /** The message; nothing may be added to it afterwards. */
+  /** Returns the encoded message. The writer must not be used afterwards. */
   done(): Buffer {
     return view(this.#target, 0, this.#length);
   }

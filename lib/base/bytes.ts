@@ -1,15 +1,16 @@
 /**
- * Keys and values are bytes, never text. Bytes that a parser hands out are borrowed: they are
- * views of a read chunk. Whatever is stored, queued or kept passes `own` first.
+ * Buffer utilities. Keys and values are always bytes, never text. Parsers return borrowed buffers:
+ * views of a socket read buffer that are valid only during the current tick. Copy them with
+ * `ownedCopy` before storing or queueing them.
  *
- * Integers wider than 32 bits lie in six bytes (actors, instants) or seven (stamps: safe integers
- * below 2^53), always big-endian, so that their order is the order of their bytes.
+ * Integers wider than 32 bits take six bytes (actors, wall-clock times) or seven (timestamps, which
+ * are below 2^53). They are big-endian, so byte order matches numeric order.
  */
 import { RedisError } from './errors.ts';
 
 export const emptyBytes: Buffer = Buffer.alloc(0);
 
-/** The class above Buffer. Test environments like jsdom have another one in the place of it. */
+/** The superclass of `Buffer`. Test environments such as jsdom replace the global `Uint8Array`. */
 const NodeBytes: typeof Uint8Array = Object.getPrototypeOf(Buffer);
 
 export function isBytes(value: unknown): value is Buffer {
@@ -17,28 +18,26 @@ export function isBytes(value: unknown): value is Buffer {
 }
 
 /**
- * Longer pieces are never borrowed: they have memory of their own, because chunks that sockets read
- * have 64 KB and the rows in slabs are shorter. So large values are not copied again and again.
+ * Buffers longer than this are never borrowed, because socket reads (64 KB) and rows in cache slabs
+ * are shorter. They have their own memory, so large values need not be copied repeatedly.
  */
 export const borrowedBytesMax: number = 256 * 1024;
 
-/**
- * A typed array that V8 makes without running a constructor of Buffer; its prototype makes it one.
- */
+/** A typed array that inherits the methods of `Buffer` but avoids the cost of its constructor. */
 class View extends Uint8Array<ArrayBufferLike> {}
 Object.setPrototypeOf(View.prototype, Buffer.prototype);
 
 /**
- * `bytes.subarray(start, end)` at less than half the price, which shows where an operation takes
- * five of them or thirty. Both bounds lie within `bytes`.
+ * Equivalent to `bytes.subarray(start, end)` at less than half the cost, which matters because an
+ * operation creates 5 to 30 views. Both bounds must lie within `bytes`.
  */
 export function view(bytes: Buffer, start: number, end: number): Buffer {
   return viewOf(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
 /**
- * As `view`, for many views of one Buffer: getting its `buffer` is more than half of the price of
- * one.
+ * Like `view`, for creating many views of one `Buffer`. The caller caches `.buffer`, since reading
+ * that property is more than half the cost of a view.
  */
 export function viewOf(memory: ArrayBufferLike, offset: number, length: number): Buffer {
   return new View(memory, offset, length) as Buffer;
@@ -49,8 +48,8 @@ let page: ArrayBufferLike = Buffer.allocUnsafeSlow(pageBytes).buffer;
 let pageUsed = 0;
 
 /**
- * Memory for as long as an operation takes, with anything in it: `Buffer.allocUnsafe` at half the
- * price. Short pieces lie in one page, so one that stayed would keep all of it.
+ * Allocates uninitialized memory at half the cost of `Buffer.allocUnsafe`. Keep it only for the
+ * duration of an operation: small buffers share a page, so retaining one pins the whole page.
  */
 export function room(length: number): Buffer {
   if (length > pageBytes / 8) return Buffer.allocUnsafeSlow(length);
@@ -63,7 +62,7 @@ export function room(length: number): Buffer {
   return piece;
 }
 
-/** An exact copy that shares memory with nothing else. */
+/** Returns a copy with its own memory, which is safe to keep indefinitely. */
 export function own(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
@@ -73,7 +72,7 @@ export function own(bytes: Uint8Array): Buffer {
 /** Up to this length a loop is faster than a method of Buffer. */
 const loopBytesMax = 32;
 
-/** A copy in memory from `room`. */
+/** Returns a short-lived copy, allocated with `allocPooled`. */
 export function copied(bytes: Buffer, start = 0, end: number = bytes.length): Buffer {
   const copy = room(end - start);
   if (copy.length > loopBytesMax) copyInto(copy, 0, view(bytes, start, end));
@@ -81,24 +80,27 @@ export function copied(bytes: Buffer, start = 0, end: number = bytes.length): Bu
   return copy;
 }
 
-/** Bytes that may be kept as long as an operation takes: a copy, unless they are never borrowed. */
+/**
+ * Returns a buffer that stays valid for the whole operation. Copies the input unless it is too
+ * large to be borrowed.
+ */
 export function unborrowed(bytes: Buffer): Buffer {
   return bytes.length > borrowedBytesMax ? bytes : copied(bytes);
 }
 
-/** Looked up once, because the lookup takes a third of the time of a call. */
+/** Cached because the method lookup accounts for a third of the cost of a call. */
 const { set } = Uint8Array.prototype;
 /** Up to this length a loop is faster than `set`. */
 const loopCopyBytesMax = 12;
 
-/** As `target.set(source, at)`, and faster for a few bytes. */
+/** Equivalent to `target.set(source, offset)`, but faster for short buffers. */
 export function copyInto(target: Buffer, at: number, source: Buffer): void {
   const { length } = source;
   if (length > loopCopyBytesMax) set.call(target, source, at);
   else for (let index = 0; index < length; index += 1) target[at + index] = source[index] as number;
 }
 
-/** As `a.equals(b)`, and faster for a few bytes. */
+/** Equivalent to `a.equals(b)`, but faster for short buffers. */
 export function sameBytes(a: Buffer, b: Buffer): boolean {
   if (a === b) return true;
   const { length } = a;
@@ -108,23 +110,26 @@ export function sameBytes(a: Buffer, b: Buffer): boolean {
   return true;
 }
 
-/** The longest text of V8. */
+/** V8's maximum string length. */
 const textBytesMax = 2 ** 29 - 24;
 
-/** The lossless text form of bytes (latin1), for keys of a Map. Throws if they are too many. */
+/**
+ * Converts bytes losslessly to a latin1 string for use as a `Map` key. Throws if they exceed the
+ * maximum string length.
+ */
 export function mapKey(bytes: Buffer): string {
   if (bytes.length > textBytesMax) {
-    throw new RedisError('ERR a key and the name or value of an element have 512 MB at most');
+    throw new RedisError('ERR a key, element name or element value may be 512 MB at most');
   }
   return textIn(bytes, 0, bytes.length);
 }
 
-/** A part of some bytes as text, one character for each. */
+/** Decodes a range of bytes as one character per byte. */
 export function textIn(bytes: Uint8Array, start: number, end: number): string {
   return latin1Slice.call(bytes, start, end);
 }
 
-/** `toString('latin1')` looks for it at every call. */
+/** Cached because `toString('latin1')` looks this method up on every call. */
 const { latin1Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string;
 };
@@ -133,14 +138,14 @@ export function fromMapKey(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
-/** As `fromMapKey`, in memory from `room`. */
+/** Like `fromMapKey`, but returns a short-lived buffer from `allocPooled`. */
 export function brieflyFrom(text: string): Buffer {
   const bytes = room(text.length);
   copyText(bytes, 0, text);
   return bytes;
 }
 
-/** Writes what `mapKey` has made of bytes; returns the offset behind them. */
+/** Writes a string produced by `mapKey` as bytes. Returns the end offset. */
 export function copyText(target: Buffer, at: number, text: string): number {
   const { length } = text;
   if (length > loopBytesMax) return at + latin1Write.call(target, text, at, length);
@@ -148,7 +153,7 @@ export function copyText(target: Buffer, at: number, text: string): number {
   return at + length;
 }
 
-/** Looked up once, as `set`. */
+/** Cached to avoid a method lookup on every call. */
 const { latin1Write } = Buffer.prototype as unknown as {
   latin1Write(this: Buffer, text: string, offset: number, length: number): number;
 };
@@ -157,9 +162,9 @@ export const u48Max = 2 ** 48 - 1;
 export const stampBytes = 7;
 
 /**
- * Byte by byte: Buffer's own readers and writers check and branch at every call, and finding them
- * costs as much again, which shows where a row has a dozen numbers. The caller knows that the bytes
- * are there.
+ * Writes byte by byte, without bounds checks. The methods of `Buffer` validate their arguments on
+ * every call, and looking them up costs as much again, which adds up for a row with a dozen
+ * integers. The caller must ensure that the range exists.
  */
 export function writeU32(target: Buffer, value: number, offset: number): number {
   target[offset] = value >>> 24;
@@ -169,7 +174,7 @@ export function writeU32(target: Buffer, value: number, offset: number): number 
   return offset + 4;
 }
 
-/** Writes an integer (0..2^48-1) into 6 bytes; returns the offset behind them. */
+/** Writes an integer (0..2^48-1) as 6 bytes. Returns the end offset. */
 export function writeU48(target: Buffer, value: number, offset: number): number {
   const high = Math.floor(value / 2 ** 32);
   target[offset] = high >>> 8;
@@ -185,7 +190,7 @@ export function readU48(source: Buffer, offset: number): number {
   );
 }
 
-/** Writes a safe integer (0..2^53-1) into 7 bytes; returns the offset behind them. */
+/** Writes a safe integer (0..2^53-1) as 7 bytes. Returns the end offset. */
 export function writeStamp(target: Buffer, stamp: number, offset: number): number {
   const high = Math.floor(stamp / 2 ** 32);
   target[offset] = high >>> 16;
@@ -213,14 +218,14 @@ export function byteAt(source: Uint8Array, offset: number): number {
   return source[offset] as number;
 }
 
-/** How many bytes `writeVarint` will write. */
+/** Returns the number of bytes that `writeVarint` writes for `value`. */
 export function varintBytes(value: number): number {
   let count = 1;
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) count += 1;
   return count;
 }
 
-/** LEB128, unsigned, for lengths below 2^32; returns the offset behind it. */
+/** Writes an integer below 2^32 as unsigned LEB128. Returns the end offset. */
 export function writeVarint(target: Buffer, value: number, offset: number): number {
   let rest = value;
   let at = offset;

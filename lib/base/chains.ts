@@ -1,25 +1,27 @@
 /**
- * A hash table for items that come and go by the ten thousand a second. A Map would be slower
- * because of the garbage collector: V8 gives a Map a new table whenever the old one is full of
- * holes, and what the old table still points to lives until the next full collection. With hundreds
- * of writes in flight that is nearly every write, and most of the cost of a collection.
+ * An intrusive chained hash table for items that are added and removed tens of thousands of times
+ * per second. A `Map` would cost more garbage collection: V8 replaces its backing table when it
+ * fills up with deleted entries, and everything the old table references survives until the next
+ * full GC. With hundreds of writes in flight, that retains nearly every write and dominates GC
+ * time.
  *
- * This table keeps one array, which never points to items that were removed. Items whose hashes
- * share a place form a chain.
+ * This table uses a single bucket array, which never references removed items.
  */
 export interface Chained<T> {
-  /** 32 bits; several items may have the same. */
+  /** A 32-bit hash. Collisions are allowed. */
   readonly hash32: number;
-  /** Used by the table only. */
+  /** The next item in the bucket. Only the table may use this field. */
   next: T | undefined;
 }
 
 const firstLength = 64;
-/** After a burst the array is cut back to this: each walk over the items reads all of it. */
+/**
+ * An empty table shrinks to this many buckets after a burst, because iteration visits every bucket.
+ */
 const idleLengthMax = 4096;
 
 export class Chains<T extends Chained<T>> {
-  /** Its length is a power of two. */
+  /** The number of buckets is a power of two. */
   #places = new Array<T | undefined>(firstLength).fill(undefined);
   #size = 0;
 
@@ -27,7 +29,7 @@ export class Chains<T extends Chained<T>> {
     return this.#size;
   }
 
-  /** The newest item with this hash for which `isWanted` is true. */
+  /** Returns the first item in the bucket that has this hash and satisfies `matches`. */
   find<W>(hash32: number, isWanted: (item: T, wanted: W) => boolean, wanted: W): T | undefined {
     let item = this.#places[this.#placeOf(hash32)];
     while (item !== undefined && !(item.hash32 === hash32 && isWanted(item, wanted))) {
@@ -42,7 +44,7 @@ export class Chains<T extends Chained<T>> {
     this.#enter(item);
   }
 
-  /** False if the item is not in the table. */
+  /** Returns false if the item is not in the table. */
   remove(item: T): boolean {
     const place = this.#placeOf(item.hash32);
     let before: T | undefined;

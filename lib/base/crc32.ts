@@ -1,13 +1,15 @@
 /**
- * CRC-32 in plain code: with the polynomial of zlib (IEEE 802.3) for our own rows, with
- * Castagnoli's for LevelDB's files. A call of Node's `crc32` costs 0.2 us whatever the length; this
- * is faster for short rows. It takes eight bytes a step: entry 256 * n + b of a table is what byte
- * b contributes n bytes later. The tables are constants passed as arguments, because fields of a
- * class or a closure make a short row a third slower.
+ * CRC-32 in JavaScript, with the zlib (IEEE 802.3) polynomial for our rows and the Castagnoli
+ * polynomial for LevelDB's files. Node's `crc32` has a fixed overhead of 0.2 us per call, so this
+ * is faster for short rows.
+ *
+ * It uses slicing-by-8: table entry 256 * n + b is the contribution of byte b, n bytes later. The
+ * tables are constants passed as arguments, because reading them from a field or a closure makes
+ * short rows a third slower.
  */
 const stepBytes = 8;
 
-/** The polynomial with its bits reversed. */
+/** Builds the lookup table for a bit-reversed polynomial. */
 function tableOf(polynomial: number): Uint32Array {
   const table = new Uint32Array(256 * stepBytes);
   for (let byte = 0; byte < 256; byte += 1) {
@@ -25,7 +27,7 @@ function tableOf(polynomial: number): Uint32Array {
 const ieee = tableOf(0xedb88320);
 const castagnoli = tableOf(0x82f63b78);
 
-/** Unsigned 32 bit, of bytes[start .. end), going on from `seed`. */
+/** Returns the unsigned CRC-32 of bytes[start .. end), continuing from `seed`. */
 export function crc32Of(bytes: Buffer, start: number, end: number, seed: number): number {
   return ~registerAfter(bytes, start, end, ~seed, ieee) >>> 0;
 }

@@ -1,16 +1,16 @@
-/** Doubles as text, and text as doubles, the way C's printf and strtod have them. */
+/** Formats and parses doubles like C's printf and strtod. */
 
-/** As many digits as JavaScript gives. */
+/** Maximum precision of `toFixed` and `toExponential`. */
 const digitsMax = 100;
-/** More digits than any double near a tie needs to show that it is none. */
+/** Number of extra digits that is always enough to tell an exact rounding tie from a near tie. */
 const tieDigits = 30;
 
-/** `%.17g`, by which Redis prints a double: enough digits for every one. */
+/** Formats with `%.17g`, as Redis does. Seventeen digits round-trip every double. */
 export function doubleText(value: number): string {
   return general(value, 17);
 }
 
-/** `%.17f` without the zeros at the end. */
+/** Formats with `%.17f` and strips trailing zeros. */
 export function decimalText(value: number): string {
   return fixed(value, 17).replace(zerosOfFraction, '');
 }
@@ -22,7 +22,7 @@ export function infiniteText(value: number): string {
   return value > 0 ? 'inf' : '-inf';
 }
 
-/** `%.<digits>g`; `isWhole` keeps the zeros at the end, as the flag # does. */
+/** Formats like printf's `%.<digits>g`. `keepZeros` keeps trailing zeros, like the # flag. */
 export function general(value: number, digits: number, isWhole = false): string {
   if (!Number.isFinite(value)) return infiniteText(value);
   const places = digits === 0 ? 1 : digits;
@@ -35,17 +35,17 @@ export function general(value: number, digits: number, isWhole = false): string 
   return isWhole ? text : text.replace(zerosOfFraction, '');
 }
 
-/** `%.<digits>e`. */
+/** Formats like printf's `%.<digits>e`. */
 export function exponential(value: number, digits: number): string {
   if (!Number.isFinite(value)) return infiniteText(value);
   const text = rounded(digits, (count) => Math.abs(value).toExponential(count));
   return signed(value, text.replace(/e([+-])(\d)$/, 'e$10$2'));
 }
 
-/** From here on JavaScript has no fixed notation. */
+/** At or above this magnitude, `toFixed` switches to exponential notation. */
 export const fixedMax = 1e21;
 
-/** `%.<digits>f`. */
+/** Formats like printf's `%.<digits>f`. */
 export function fixed(value: number, digits: number): string {
   if (!Number.isFinite(value)) return infiniteText(value);
   const size = Math.abs(value);
@@ -62,7 +62,7 @@ function signed(value: number, text: string): string {
   return value < 0 || Object.is(value, -0) ? `-${text}` : text;
 }
 
-/** JavaScript rounds a tie up, C to the even digit. */
+/** Rounds ties to the even digit, as C does. JavaScript rounds them up. */
 function rounded(digits: number, write: (digits: number) => string): string {
   const text = write(digits);
   if (digits + tieDigits > digitsMax || !/5(e|$)/.test(write(digits + 1))) return text;
@@ -77,7 +77,7 @@ const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const hexadecimal = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
 const special = /^([+-]?)(?:(inf(?:inity)?)|nan(?:\(\w*\))?)$/i;
 
-/** What strtod reads of the whole text; undefined: not all of it is a number. */
+/** Parses like strtod. Returns undefined unless the entire string is a number. */
 export function parseDouble(text: string): number | undefined {
   if (decimal.test(text)) return Number(text);
   const [, sign, whole = '', fraction = '', power = '0'] = hexadecimal.exec(text) ?? [];

@@ -38,7 +38,7 @@ export const notAnInteger = 'ERR value is not an integer or out of range';
 const storeErrorCodes = {
   locked: 'the data directory is in use by another process',
   'cannot-open': 'the data directory cannot be opened',
-  format: 'the data directory has a format this version does not know',
+  format: 'the data directory has a format that this version does not support',
   corrupt: 'a stored record fails its checksum',
   fenced: 'an earlier write failed',
   unknown: 'the outcome of this write is unknown',
@@ -68,7 +68,9 @@ export class StoreError extends Error {
   }
 }
 
-/** Also for what Node.js throws inside Jest, where `Error` is another class than to Node.js. */
+/**
+ * Unlike `instanceof`, also recognizes Node.js errors under Jest, which replaces the `Error` class.
+ */
 export function isError(value: unknown): value is Error {
   return Object.prototype.toString.call(value) === '[object Error]';
 }

@@ -1,7 +1,7 @@
-/** A queue with a constant cost. `shift` of a long array moves all other elements. */
+/** A queue with amortized O(1) operations. `Array.shift` is O(n) on a long array. */
 export class Fifo<T> {
   #in: T[] = [];
-  /** Items to take out, in reverse order: the next one is last. */
+  /** Items to dequeue, in reverse order: the front of the queue is the last element. */
   #out: T[] = [];
 
   get length(): number {
@@ -12,7 +12,7 @@ export class Fifo<T> {
     this.#in.push(item);
   }
 
-  /** Puts an item before all others. */
+  /** Inserts an item at the front of the queue. */
   unshift(item: T): void {
     this.#out.push(item);
   }

@@ -1,11 +1,11 @@
 /**
- * Redis' glob patterns over bytes: `*` any run, `?` any byte, `[ab]` `[a-z]` `[^a]` one of a set,
- * `\x` the byte x itself. A set that is not closed ends with the pattern; a final backslash matches
- * itself. The empty text fits the empty pattern alone, and not even `*`.
+ * Redis glob matching on bytes. `*` matches any sequence, `?` any byte, `[ab]`, `[a-z]` and `[^a]`
+ * one byte of a set, and `\x` a literal x. An unclosed set extends to the end of the pattern, and a
+ * trailing backslash matches itself. The empty string matches only the empty pattern, not even `*`.
  *
- * Work is bounded by |pattern| * |text|. Only the last `*` is ever returned to: when a later part
- * does not fit, an earlier `*` could only have begun that part further to the right, where the last
- * one will look anyway. (Redis' own matcher recurses, and needs a guard for `a*a*a*b`.)
+ * Matching takes O(|pattern| * |text|) because it backtracks only to the most recent `*`. Extending
+ * an earlier `*` could only shift the remainder to the right, and the most recent one tries those
+ * positions anyway. (Redis' matcher is recursive and needs a guard against `a*a*a*b`.)
  */
 const star = 0x2a;
 const question = 0x3f;
@@ -44,12 +44,15 @@ export function globMatches(pattern: Buffer, text: Buffer, ignoreCase = false): 
   return at === pattern.length;
 }
 
-/** As KEYS and SCAN match: to them `*` alone means every name, the empty one too. */
+/** Matches like KEYS and SCAN, where a lone `*` also matches the empty name. */
 export function findsName(pattern: Buffer, name: Buffer): boolean {
   return (pattern.length === 1 && pattern[0] === star) || globMatches(pattern, name);
 }
 
-/** Where the pattern goes on if what stands at `at` (not a star) fits this byte. */
+/**
+ * Matches one byte against the token at `at`, which must not be `*`. Returns the offset of the next
+ * token, or `mismatch`.
+ */
 function matchByte(pattern: Buffer, at: number, byte: number, ignoreCase: boolean): number {
   const first = pattern[at];
   if (first === undefined) return mismatch;
@@ -60,7 +63,10 @@ function matchByte(pattern: Buffer, at: number, byte: number, ignoreCase: boolea
   return escaped === undefined ? at + 1 : at + 2;
 }
 
-/** `from` is behind the opening bracket. An escaped byte of a set keeps its case, as in Redis. */
+/**
+ * `from` is the offset after the opening bracket. As in Redis, an escaped byte in a set is always
+ * case-sensitive.
+ */
 function matchSet(pattern: Buffer, from: number, byte: number, ignoreCase: boolean): number {
   const negated = pattern[from] === caret;
   const folded = fold(byte, ignoreCase);

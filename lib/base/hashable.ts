@@ -1,16 +1,18 @@
-/** Keys of a `Map` or `Set` for texts of any length. */
+/** Makes strings of any length efficient to use as `Map` or `Set` keys. */
 import { createHash } from 'node:crypto';
 import { mapKey } from './bytes.ts';
 
-/** V8 hashes longer strings by their length alone, so a `Map` compares all of one length. */
+/**
+ * V8 hashes longer strings by length only, so all keys of the same length would collide in a `Map`.
+ */
 export const hashedCharsMax = 16_383;
 
-/** No text of bytes has this character. */
+/** This character cannot occur in a latin1 string, so a digest never collides with a short key. */
 const digestMark = '\u0100';
 
 /**
- * Equal for equal texts of bytes only, and found in a `Map` at once: the text itself, or the
- * SHA-256 of a long one.
+ * Returns a unique `Map` key for a latin1 string: the string itself, or its SHA-256 if it is too
+ * long for V8 to hash.
  */
 export function hashable(text: string): string {
   if (text.length <= hashedCharsMax) return text;

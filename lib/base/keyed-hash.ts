@@ -1,31 +1,33 @@
 /**
- * HalfSipHash-2-4. With 32 bits of output it orders storage keys within a slot (storage/engine/keys.ts),
- * with 64 it is the hash of records in the hash trees (replication/antientropy/hash-trees.ts). It is keyed, so
- * that an attacker without the ring key cannot pile keys up under one hash, and works on 32-bit
- * words, so that it runs on plain JavaScript integers.
+ * HalfSipHash-2-4. The 32-bit variant orders storage keys within a slot (storage/engine/keys.ts),
+ * and the 64-bit variant hashes records for the Merkle trees
+ * (replication/antientropy/hash-trees.ts). It is keyed, so an attacker without the ring key cannot
+ * force collisions, and it uses 32-bit words, so it needs no BigInt.
  *
- * It is part of the stored format, of SCAN cursors and of the hash tree: once released it can never
- * change. Source: the reference code of Aumasson and Bernstein (veorq/SipHash), whose test vectors
- * the spec repeats.
+ * The storage format, SCAN cursors and Merkle trees depend on this hash, so it must never change.
+ * It follows the reference code by Aumasson and Bernstein (veorq/SipHash) and is tested against
+ * their vectors.
  *
  *   v = (k0, k1, 0x6c796765 ^ k0, 0x74656462 ^ k1)
- *   each word m (4 bytes, little-endian; the last one carries length mod 256 on top):
+ *   each word m (4 bytes, little-endian; the top byte of the last is length mod 256):
  *     v3 ^= m; two rounds; v0 ^= m
  *   v2 ^= 0xff; four rounds; v1 ^ v3
  *
- * and for 64 bits: v1 ^= 0xee at first; v2 ^= 0xee; four rounds; low = v1 ^ v3; v1 ^= 0xdd; four
- * rounds; high = v1 ^ v3
+ * The 64-bit variant starts with v1 ^= 0xee and ends with:
+ *
+ *   v2 ^= 0xee; four rounds; low = v1 ^ v3
+ *   v1 ^= 0xdd; four rounds; high = v1 ^ v3
  */
 
 /**
- * Of the bytes from `start` on. `k0`, `k1`: the halves of the 64-bit key, any 32-bit integers.
- * Answers 0..2^32-1.
+ * Returns the unsigned 32-bit hash of the bytes from `start` onward. `k0` and `k1` are the halves
+ * of the 64-bit key and may be signed or unsigned.
  */
 export function halfSipHash(k0: number, k1: number, bytes: Uint8Array, start = 0): number {
   return hash(k0, k1, bytes, start, bytes.length - start, undefined);
 }
 
-/** The halves of a 64-bit hash, each any 32-bit integer. */
+/** A 64-bit hash as two 32-bit halves. */
 export interface Hash64 {
   low: number;
   high: number;
@@ -45,7 +47,10 @@ export function halfSipHash64(
   into.high = hash(k0, k1, bytes, 0, length, into) | 0;
 }
 
-/** Returns the only half, or the high one of two; the low one goes to `into`. */
+/**
+ * Returns the 32-bit hash. If `into` is given, computes the 64-bit hash instead, stores its low
+ * half there and returns the high half.
+ */
 function hash(
   k0: number,
   k1: number,
@@ -61,7 +66,8 @@ function hash(
   let v2 = 0x6c796765 ^ k0;
   let v3 = 0x74656462 ^ k1;
   const end = into === undefined ? wordsEnd + 4 : wordsEnd + 8;
-  // The word at `wordsEnd` holds what is left and the length; those behind it end the hash.
+  // The word at `wordsEnd` holds the remaining bytes and the length. Later iterations finalize the
+  // hash.
   for (let at = start; at <= end; at += 4) {
     let word = 0;
     let rounds = 2;

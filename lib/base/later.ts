@@ -1,8 +1,8 @@
 /**
- * A value that is here now or will come later. On the hot path most answers are here at once (a
- * read from the cache), and the rest arrive by the hundred in one turn (the writes of one batch). A
- * promise would cost up to three allocations and a trip through the microtask queue each time. So
- * functions return `Later<T>`: the bare value, or something with `then`. `await` takes either.
+ * Helpers for results that may be synchronous or asynchronous. On the hot path most results are
+ * available immediately (cache hits), and the rest arrive by the hundred in one tick (a committed
+ * batch). A native promise would cost up to three allocations and a microtask for each. Functions
+ * therefore return `MaybePromise<T>`: a plain value or a thenable. `await` accepts both.
  */
 export type Later<T> = T | PromiseLike<T>;
 
@@ -11,26 +11,30 @@ export function isLater<T>(value: Later<T>): value is PromiseLike<T> {
 }
 
 /**
- * Applies `next` to the value: now if it is here, else when it comes. If `next` throws, the caller
- * gets the exception in the first case, and the result fails with it in the second.
+ * Applies `next` to a plain value immediately, or to a promise when it resolves. An exception from
+ * `next` is thrown to the caller in the first case and rejects the result in the second.
  */
 export function after<T, U>(value: Later<T>, next: (value: T) => Later<U>): Later<U> {
   return isLater(value) ? value.then(next) : next(value);
 }
 
-/** Whether the value is known and only waits to be confirmed (see `Deferred`). */
+/** True if the result is already known and only awaits confirmation (see `Deferred`). */
 export function isExpected<T>(value: PromiseLike<T>): boolean {
   return value instanceof Deferred && value.isExpected;
 }
 
-/** The bare value, if a cell has settled by now; throws what it has failed with. */
+/**
+ * Returns the value of a resolved `Deferred` and throws the error of a rejected one. Anything else
+ * is returned unchanged.
+ */
 export function unwrapped<T>(value: Later<T>): Later<T> {
   return value instanceof Deferred ? value.unwrapped : value;
 }
 
 /**
- * As `after`, for a `next` that only converts the value, such as a result into a reply. An expected
- * value (see `Deferred`) is converted at once. `onError` converts a failure. Neither may throw.
+ * Like `andThen`, for pure conversions such as turning a result into a reply. An expected value
+ * (see `Deferred`) is converted immediately. `onError` converts a rejection. Neither callback may
+ * throw.
  */
 export function shaped<T, U>(
   value: Later<T>,
@@ -42,7 +46,8 @@ export function shaped<T, U>(
 }
 
 /**
- * Calls `start` and passes its outcome on: a value or an error, now or later, returned or thrown.
+ * Calls `start` and passes its result to `onValue` or its error to `onError`, whether it completes
+ * synchronously or asynchronously.
  */
 export function outcomeOf<T>(
   start: () => Later<T>,
@@ -61,7 +66,9 @@ export function outcomeOf<T>(
   else value.then(onValue, onError);
 }
 
-/** Starts something for each item. Settles when all are done, or fails with the first that does. */
+/**
+ * Calls `start` for each item. Resolves when all calls complete, or rejects with the first error.
+ */
 export function allOf<T>(items: readonly T[], start: (item: T) => Later<unknown>): Deferred<void> {
   const done = new Deferred<void>();
   let left = items.length;
@@ -75,19 +82,18 @@ export function allOf<T>(items: readonly T[], start: (item: T) => Later<unknown>
   return done;
 }
 
-/** A callback for outcomes that make no difference. */
 export function nothing(): void {}
 
 /** See `Deferred`. */
 type State = 'pending' | 'expecting' | 'settled' | 'failed';
 
-/** Is called in the turn in which the outcome arrives. Its methods must not throw. */
+/** Notified synchronously when a `Deferred` settles. The methods must not throw. */
 export interface Listener<T> {
   onValue(value: T): void;
   onError(error: unknown): void;
 }
 
-/** Calls the listener when the value arrives. */
+/** Notifies the listener when the promise settles. */
 export function tell<T>(value: PromiseLike<T>, listener: Listener<T>): void {
   if (value instanceof Deferred) value.tell(listener);
   else {
@@ -99,29 +105,32 @@ export function tell<T>(value: PromiseLike<T>, listener: Listener<T>): void {
 }
 
 /**
- * A promise that calls its listeners in the very turn in which it is settled, in the order in which
- * they were added. A failure without a listener is ignored.
+ * A promise that calls its listeners synchronously when it settles, in the order they were added.
+ * Unhandled rejections are ignored.
  *
- *   pending --settle(value)--------------------------> settled
+ *   pending --resolve(value)--------------------------> settled
  *   pending --expect(value)--> expecting --confirm()--> settled
- *   pending, expecting --fail(error)-----------------> failed
+ *   pending, expecting --reject(error)----------------> failed
  *
- * `expecting` is for results that are known before they count: the reply to a write is ready when
- * the write is applied, and becomes true with its commit. In that state `shape` converts the value
- * at once, while its bytes are at hand, instead of queueing a callback.
+ * `expecting` is for results that are known before they are final: the reply to a write is ready
+ * when the write is applied, but valid only once it commits. In that state `map` converts the value
+ * immediately, while its bytes are still available, instead of queueing a callback.
  *
- * `then` returns a new Deferred that is itself the listener and holds the callbacks: one object and
- * no closure.
+ * `then` returns a new `Deferred` that holds the callbacks and acts as the listener, so it
+ * allocates one object and no closure.
  */
 export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   #state: State = 'pending';
-  /** The value, or the error. */
+  /** The resolved value or the rejection error. */
   #outcome: unknown;
-  /** Fields, because few have a third one, and a list costs two allocations. */
+  /**
+   * The first two listeners are stored inline, because a third is rare and an array costs two
+   * allocations.
+   */
   #first: Listener<T> | undefined;
   #second: Listener<T> | undefined;
   #more: Listener<T>[] | undefined;
-  /** The callbacks given to `then`, while this Deferred listens to another one; or to `shape`. */
+  /** The callbacks passed to `then` or `map`, held until the result arrives. */
   #withValue: ((value: never) => unknown) | null | undefined;
   #withError: ((error: unknown) => unknown) | null | undefined;
 
@@ -133,7 +142,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     return this.#state === 'expecting';
   }
 
-  /** The value, if it is here; else the cell itself. */
+  /** Returns the value if resolved, throws if rejected, and returns `this` while pending. */
   get unwrapped(): Later<T> {
     if (this.#state === 'failed') throw this.#outcome;
     return this.#state === 'settled' ? (this.#outcome as T) : this;
@@ -146,14 +155,14 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     this.#tellAll();
   }
 
-  /** Sets the value that `confirm` will settle with. Until then only `shape` may change it. */
+  /** Sets the value that `confirm` will resolve with. Until then, only `map` may change it. */
   expect(value: T): void {
     if (this.#state !== 'pending') return;
     this.#state = 'expecting';
     this.#outcome = value;
   }
 
-  /** Settles with the expected value. */
+  /** Resolves with the value passed to `expect`. */
   confirm(): void {
     if (this.#state !== 'expecting') return;
     this.#state = 'settled';
@@ -161,9 +170,9 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   }
 
   /**
-   * As `then`, for a caller that holds the only reference to this Deferred. An expected value is
-   * converted at once and in place: a write that waits for its commit needs one Deferred, however
-   * many floors convert its result into a reply. The callbacks must not throw.
+   * Like `then`, but the caller must hold the only reference to this `Deferred`. An expected value
+   * is converted immediately and in place, so a write awaiting its commit needs one `Deferred`
+   * however many layers transform its result. The callbacks must not throw.
    */
   shape<U, E = never>(onValue: (value: T) => U, onError?: (error: unknown) => E): Deferred<U | E> {
     const mayChange = this.#state === 'expecting' && this.#first === undefined;
@@ -185,7 +194,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     this.#tellAll();
   }
 
-  /** The cheapest way to listen, for callers that have an object with these methods. */
+  /** Registers a listener object, which is cheaper than passing callbacks to `then`. */
   tell(listener: Listener<T>): void {
     if (this.#state === 'settled') listener.onValue(this.#outcome as T);
     else if (this.#state === 'failed') listener.onError(this.#outcome);
@@ -195,7 +204,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     else this.#more.push(listener);
   }
 
-  /** As `then`, without a result. The callbacks must not throw. */
+  /** Like `then`, but returns nothing. The callbacks must not throw. */
   listen(onValue: (value: T) => void, onError: (error: unknown) => void): void {
     this.then(onValue, onError);
   }
@@ -225,7 +234,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     if (more !== undefined) for (const other of more) this.tell(other);
   }
 
-  /** Ends as what `start` returns, or with what it throws. */
+  /** Resolves with the result of `start`, or rejects with its error. */
   follow(start: () => Later<T>): void {
     outcomeOf(
       start,
@@ -234,7 +243,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     );
   }
 
-  /** Called by the Deferred that this one listens to. */
+  /** Called when the upstream `Deferred` resolves. */
   onValue(value: never): void {
     const step = this.#withValue as ((value: unknown) => Later<T>) | null | undefined;
     this.#forgetSteps();

@@ -1,7 +1,7 @@
 /**
- * A Map whose oldest entry is found at a constant cost, for tables that make room for new entries.
- * To find the first entry of a Map, V8 walks over the holes of all that were deleted before it: in
- * a full table of a million that takes a millisecond each time.
+ * A map that finds its oldest entry in O(1), for caches that evict. To find the first entry of a
+ * native `Map`, V8 skips over all deleted entries before it, which takes a millisecond in a table
+ * of a million.
  */
 export interface Entry<K, V> {
   readonly key: K;
@@ -24,7 +24,7 @@ export class LinkedMap<K, V> {
     return this.#links.size;
   }
 
-  /** The entry that was set longest ago. */
+  /** The least recently set entry. */
   get oldest(): Entry<K, V> | undefined {
     return this.#oldest;
   }
@@ -37,7 +37,7 @@ export class LinkedMap<K, V> {
     return this.#links.get(key)?.value;
   }
 
-  /** The entry is the newest one afterwards, also if the key had one. */
+  /** Sets the value and makes the entry the newest, even if the key already existed. */
   set(key: K, value: V): void {
     let link = this.#links.get(key);
     if (link === undefined) {

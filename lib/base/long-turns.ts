@@ -1,10 +1,10 @@
 /**
- * From where on a loop gives signs of life with its steps, so that the other members of a ring do
- * not take this node for down. A shorter one takes no time that they could notice.
+ * Size thresholds at which a synchronous loop must send heartbeats, so that peers do not mark this
+ * node as down. Shorter loops finish before peers could notice.
  */
 
-/** Elements, records, or items of a reply. */
+/** The threshold as a number of elements, records or reply items. */
 export const longMin = 1000;
 
-/** A message that may hold so many. */
+/** Size of a message that may contain `heartbeatMinItems` items. */
 export const longBytesMin: number = 100 * longMin;

@@ -1,20 +1,23 @@
 /**
- * Finds places by the hash of what lies there, without an object per entry: open addressing with
- * linear probing over one array of integers. A place is any integer from 0 to 2^32 - 2. Only the
- * owner of the index knows what lies at a place, so the owner compares:
+ * A hash index from 32-bit hashes to offsets that allocates no object per entry. It uses open
+ * addressing with linear probing in one integer array. An offset is any integer from 0 to 2^32 - 2.
+ * The index stores no keys, so the caller compares them:
  *
  *   for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
- *     if (isThere(index.placeAt(cell), key)) return cell;
+ *     if (hasKey(index.offsetAt(cell), key)) return cell;
  *   }
  */
 import { fetched } from './prefetch.ts';
 
 export class PlaceIndex {
-  /** Pairs: a place plus 1 (0 = free), and its hash beside it, so that a look costs one miss. */
+  /**
+   * Pairs of offset + 1 (0 means free) and hash. They are adjacent so that a probe costs one cache
+   * miss.
+   */
   #pairs: Uint32Array;
   #count = 0;
 
-  /** `pairs`: how many there is room for at first, a power of two; half of them are used. */
+  /** `pairs` is the initial capacity and must be a power of two. The table grows when half full. */
   constructor(pairs = 1024) {
     this.#pairs = new Uint32Array(2 * pairs);
   }
@@ -27,15 +30,15 @@ export class PlaceIndex {
     return this.#pairs.length * 4;
   }
 
-  /** The first cell with this hash (unsigned, 32 bits); -1: there is none. */
+  /** Returns the first cell with this unsigned 32-bit hash, or -1. */
   first(hash: number): number {
     return this.#from((hash << 1) & (this.#pairs.length - 1), hash);
   }
 
   /**
-   * Writes the first place of each of these hashes into `places`, skipping hashes without one, and
-   * returns how many there are. Callers use it ahead of many lookups, because their cells are
-   * fetched from memory together (prefetch.ts). `places` may be the same array as `hashes`.
+   * Writes the first offset for each hash to `offsets`, skipping hashes that are absent, and
+   * returns the number written. Call it before a batch of lookups so that the CPU fetches their
+   * cells in parallel (see prefetch.ts). `offsets` may be the same array as `hashes`.
    */
   firstPlaces(hashes: Uint32Array, count: number, places: Uint32Array): number {
     const pairs = this.#pairs;
@@ -55,12 +58,12 @@ export class PlaceIndex {
     return found;
   }
 
-  /** The next cell with this hash; -1: there is none. */
+  /** Returns the next cell with this hash, or -1. */
   next(cell: number, hash: number): number {
     return this.#from((cell + 2) & (this.#pairs.length - 1), hash);
   }
 
-  /** The places with hashes from one up to, not including, another. */
+  /** Yields the offsets whose hashes lie in [from, to). */
   *within(from: number, to: number): Generator<number> {
     const pairs = this.#pairs;
     for (let cell = 0; cell < pairs.length; cell += 2) {
@@ -69,24 +72,24 @@ export class PlaceIndex {
     }
   }
 
-  /** -1: the cell is free. */
+  /** Returns the offset stored in a cell, or -1 if the cell is free. */
   placeAt(cell: number): number {
     return (this.#pairs[cell] as number) - 1;
   }
 
-  /** The cell of this very place; -1: it is not there. */
+  /** Returns the cell that holds exactly this offset, or -1. */
   cellOf(hash: number, place: number): number {
     let cell = this.first(hash);
     while (cell >= 0 && this.placeAt(cell) !== place) cell = this.next(cell, hash);
     return cell;
   }
 
-  /** Changes the place that a cell names. */
+  /** Replaces the offset stored in a cell. */
   move(cell: number, place: number): void {
     this.#pairs[cell] = place + 1;
   }
 
-  /** The place must not be in the index yet. Cells found earlier become invalid. */
+  /** Adds an offset that is not yet in the index. Invalidates previously returned cells. */
   insert(hash: number, place: number): void {
     if ((this.#count + 1) * 4 > this.#pairs.length) this.#grow();
     this.#enter(hash, place + 1);
@@ -94,7 +97,8 @@ export class PlaceIndex {
   }
 
   /**
-   * Leaves no tombstone: later cells move back into the hole. Cells found earlier become invalid.
+   * Deletes by shifting later cells back instead of leaving a tombstone. Invalidates previously
+   * returned cells.
    */
   removeAt(cell: number): void {
     const pairs = this.#pairs;

@@ -1,14 +1,13 @@
 /**
- * Reading memory ahead. A word that is in no cache of the processor takes 0.15 us, and everything
- * that depends on it waits. The processor fetches about ten words at once if they do not depend on
- * each other. So before a pipeline or a batch is handled, a loop reads one word of everything it
- * will need and does nothing else: the processor looks only some hundred instructions ahead, so a
- * longer loop body would fetch one word at a time. Hashes, cells and places, which lead to those
- * words, are read in loops of their own.
+ * Software prefetching. A CPU cache miss takes 0.15 us and stalls all dependent work, but the CPU
+ * can overlap about ten independent misses. So before a pipeline or batch is processed, a tight
+ * loop reads one word of every item it will need. The loop must do nothing else: the CPU looks only
+ * a few hundred instructions ahead, so a longer body would serialize the misses. Each level of
+ * indirection (hashes, cells, offsets) gets its own loop.
  */
 const sink = new Uint32Array(1);
 
-/** Uses the sum of what was read, because V8 would remove reads without a use. */
+/** Consumes the sum of the prefetched words so that V8 does not optimize the reads away. */
 export function fetched(sum: number): void {
   sink[0] = sum;
 }

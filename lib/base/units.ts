@@ -1,6 +1,6 @@
 /**
- * Quantities as redis.conf writes them. Each function returns undefined for text that it cannot
- * read; the caller's error names the directive.
+ * Parses sizes and integers in redis.conf syntax. The parsers return undefined for invalid input,
+ * so that the caller can name the directive in its error.
  */
 const sizeUnits: ReadonlyMap<string, number> = new Map([
   ['', 1],
@@ -13,7 +13,7 @@ const sizeUnits: ReadonlyMap<string, number> = new Map([
   ['gb', 1024 ** 3],
 ]);
 
-/** `512mb`, `1g`, `100`: bytes. */
+/** Parses a size such as `512mb`, `1g` or `100` into bytes. */
 export function parseSize(text: string): number | undefined {
   const match = /^(\d{1,15})([a-z]{0,2})$/i.exec(text);
   const unit = sizeUnits.get((match?.[2] ?? '?').toLowerCase());
@@ -28,7 +28,7 @@ export function parseInteger(text: string): number | undefined {
   return Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** `1.5G`, as INFO's used_memory_human. */
+/** Formats a size like `used_memory_human` in INFO, for example `1.50G`. */
 export function humanSize(bytes: number): string {
   const units = ['B', 'K', 'M', 'G', 'T'];
   let value = bytes;

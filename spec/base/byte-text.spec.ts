@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { bytesOf, isPlain, textOf } from '../../lib/base/byte-text.ts';
 
-describe('text that may hold any bytes', () => {
-  it('gives back the bytes that it was made of', () => {
+describe('lossless UTF-8 conversion', () => {
+  it('round-trips arbitrary bytes', () => {
     const mixed = fc
       .array(fc.oneof(fc.uint8Array({ maxLength: 4 }), fc.string({ unit: 'binary' })))
       .map((parts) => Buffer.concat(parts.map((part) => Buffer.from(part as string))));
@@ -13,7 +13,7 @@ describe('text that may hold any bytes', () => {
     fc.assert(property, { seed: 7, numRuns: 2000 });
   });
 
-  it('is ordinary text where the bytes are UTF-8', () => {
+  it('decodes valid UTF-8 normally', () => {
     const property = fc.property(fc.string({ unit: 'binary' }), (text) => {
       expect(textOf(Buffer.from(text))).to.equal(text);
       expect(isPlain(text)).to.equal(true);

@@ -4,12 +4,12 @@ import { copyInto, mapKey, room } from '../../lib/base/bytes.ts';
 import { RedisError } from '../../lib/base/errors.ts';
 
 describe('bytes', () => {
-  it('refuses to make a text longer than any can be, as a client is told', () => {
-    // Never read, so it takes no memory.
+  it('throws a client error when a map key exceeds the maximum string length', () => {
+    // The buffer is never touched, so it uses no physical memory.
     expect(() => mapKey(Buffer.alloc(2 ** 29))).to.throw(RedisError, /512 MB at most/);
   });
 
-  it('gives every piece of short-lived memory bytes of its own', () => {
+  it('never returns overlapping pooled buffers', () => {
     const length = fc.oneof(fc.nat(64), fc.nat(10_000));
     fc.assert(
       fc.property(fc.array(length, { maxLength: 300 }), (lengths) => {
@@ -23,7 +23,7 @@ describe('bytes', () => {
     );
   });
 
-  it('copies short and long pieces alike', () => {
+  it('copies both short and long buffers correctly', () => {
     const source = fc.uint8Array({ maxLength: 60 });
     fc.assert(
       fc.property(source, fc.nat(20), (bytes, at) => {

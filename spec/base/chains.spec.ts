@@ -15,8 +15,8 @@ class Item implements Chained<Item> {
 
 const isNamed = (item: Item, name: string): boolean => item.name === name;
 
-describe('chains', () => {
-  it('find, keep and forget what a map would, however the hashes collide', () => {
+describe('ChainedHashTable', () => {
+  it('behaves like a Map even when hashes collide', () => {
     const step = fc.record({
       name: fc.integer({ min: 0, max: 300 }),
       does: fc.constantFrom('add', 'add', 'add', 'remove'),
@@ -43,7 +43,7 @@ describe('chains', () => {
     );
   });
 
-  it('leave nothing behind in what has left', () => {
+  it('clears the next pointer of removed items', () => {
     const chains = new Chains<Item>();
     const items = Array.from({ length: 10 }, (_, at) => new Item(64 * at, 'same place'));
     for (const item of items) chains.add(item);

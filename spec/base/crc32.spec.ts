@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { crc32cOf, crc32Of } from '../../lib/base/crc32.ts';
 
 describe('crc32', () => {
-  it('agrees with zlib on any part of any bytes, from any seed', () => {
+  it('matches zlib for any input, range and seed', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
@@ -22,7 +22,7 @@ describe('crc32', () => {
     );
   });
 
-  it('knows the other polynomial: the check value of CRC-32C, in one piece or two', () => {
+  it('computes the CRC-32C check value in one call or incrementally', () => {
     const bytes = Buffer.from('123456789');
     expect(crc32cOf(bytes, 0, 9, 0)).to.equal(0xe3069283);
     expect(crc32cOf(bytes, 2, 9, crc32cOf(bytes, 0, 2, 0))).to.equal(0xe3069283);

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { decimalText, doubleText, fixed, parseDouble } from '../../lib/base/double-text.ts';
 
-describe('doubles as text', () => {
-  it('are read back as the same double', () => {
+describe('double formatting and parsing', () => {
+  it('round-trips every double', () => {
     fc.assert(
       fc.property(fc.double({ noNaN: true }), (value) => {
         expect(Object.is(parseDouble(doubleText(value)), value), doubleText(value)).to.equal(true);
@@ -11,7 +11,7 @@ describe('doubles as text', () => {
     );
   });
 
-  // By printf of glibc.
+  // The expected strings come from glibc's printf.
   const texts: readonly (readonly [number, string])[] = [
     [0.1, '0.10000000000000001'],
     [-0, '-0'],
@@ -27,12 +27,12 @@ describe('doubles as text', () => {
     [Number.NEGATIVE_INFINITY, '-inf'],
   ];
   for (const [value, text] of texts) {
-    it(`are printed as C prints them: ${text}`, () => {
+    it(`formats ${text} like C's printf`, () => {
       expect(doubleText(value)).to.equal(text);
     });
   }
 
-  it('have no exponent as decimals', () => {
+  it('never uses an exponent in decimal format', () => {
     const texts = [13.361389338970184, 1e-9, 1e22, -0.5, 3, Infinity].map(decimalText);
     expect(texts).to.deep.equal([
       ...['13.36138933897018433', '0.000000001', '10000000000000000000000', '-0.5', '3', 'inf'],
@@ -40,7 +40,7 @@ describe('doubles as text', () => {
     expect(fixed(Number.NEGATIVE_INFINITY, 6)).to.equal('-inf');
   });
 
-  it('are read in all forms of strtod, and only as a whole', () => {
+  it('parses every strtod format and rejects partial matches', () => {
     const read = ['0x1p-2', '-.5', '1.', '+1e2', 'INFINITY', '-inf'].map(parseDouble);
     expect(read).to.deep.equal([0.25, -0.5, 1, 100, Infinity, -Infinity]);
     for (const text of ['', ' 1', '1 ', '0x', '1e', '.', 'infinit', '1,5']) {

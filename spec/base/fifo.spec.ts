@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { Fifo } from '../../lib/base/fifo.ts';
 
-describe('fifo', () => {
-  it('gives everything back in the order in which it came, whatever comes between', () => {
+describe('Fifo', () => {
+  it('preserves insertion order when pushes and shifts are interleaved', () => {
     const steps = fc.array(fc.option(fc.nat(), { nil: undefined }));
     fc.assert(
       fc.property(steps, (pushes) => {

@@ -6,7 +6,7 @@ function matches(pattern: string, text: string, ignoreCase = false): boolean {
   return globMatches(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'), ignoreCase);
 }
 
-/** The meaning of `*` and `?` said directly, at exponential cost. */
+/** A naive, exponential-time reference matcher for `*` and `?`. */
 function meaning(pattern: string, text: string): boolean {
   if (pattern === '') return text === '';
   if (pattern[0] === '*') {
@@ -42,7 +42,7 @@ describe('glob', () => {
     ['\xe9*', ['\xe9\x00'], ['e']],
   ];
   for (const [pattern, fits, fails] of cases) {
-    it(`reads ${JSON.stringify(pattern)} as Redis does`, () => {
+    it(`interprets the pattern ${JSON.stringify(pattern)} as Redis does`, () => {
       for (const text of fits) expect(matches(pattern, text), text).to.equal(true);
       for (const text of fails) expect(matches(pattern, text), text).to.equal(false);
     });
@@ -54,7 +54,7 @@ describe('glob', () => {
     expect(matches('\xc9', '\xe9', true)).to.equal(false);
   });
 
-  it('finds every way in which stars can fit', () => {
+  it('agrees with a reference matcher on random wildcard patterns', () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 8 });
     const pattern = fc.string({ unit: fc.constantFrom('a', 'b', '*', '?'), maxLength: 8 });
     fc.assert(
@@ -66,7 +66,7 @@ describe('glob', () => {
     );
   });
 
-  it('takes any bytes as a pattern', () => {
+  it('accepts arbitrary bytes as a pattern', () => {
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
     fc.assert(
       fc.property(bytes, bytes, fc.boolean(), (pattern, text, ignoreCase) => {
@@ -75,7 +75,7 @@ describe('glob', () => {
     );
   });
 
-  it('does not blow up on a pattern of many stars', () => {
+  it('avoids exponential backtracking on a pattern with many stars', () => {
     expect(matches('a*'.repeat(500).concat('b'), 'a'.repeat(1000))).to.equal(false);
     expect(matches('*[a-z]'.repeat(200).concat('!'), 'a'.repeat(1000))).to.equal(false);
   });

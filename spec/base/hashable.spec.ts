@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { hashable, hashedCharsMax } from '../../lib/base/hashable.ts';
 
-describe('the key of a Map for a text', () => {
+describe('hashable Map keys', () => {
   const ending = fc.string({ unit: fc.constantFrom('a', '\0', '\xff'), maxLength: 3 });
   const text = fc
     .tuple(fc.constantFrom(0, hashedCharsMax - 1, 3 * hashedCharsMax), ending)
     .map(([length, end]) => 'a'.repeat(length) + end);
 
-  it('is the same for equal texts only, and short enough for V8 to hash', () => {
+  it('returns a unique key per string that is short enough for V8 to hash', () => {
     fc.assert(
       fc.property(text, text, (a, b) => {
         expect(hashable(a) === hashable(b)).to.equal(a === b);
@@ -18,7 +18,7 @@ describe('the key of a Map for a text', () => {
     );
   });
 
-  it('cannot be had by sending the bytes of a digest', () => {
+  it('does not confuse a long string with a client key that spells its digest', () => {
     const digest = hashable('a'.repeat(hashedCharsMax + 1));
     for (const encoding of ['latin1', 'utf8'] as const) {
       expect(hashable(Buffer.from(digest, encoding).toString('latin1'))).to.not.equal(digest);

@@ -9,13 +9,13 @@ const vectors = [
   0x84acb5d9, 0x5b6474c4, 0x9b8d5b46, 0x87e3ef7b, 0x45104de3, 0xb3623f61, 0xfe67f370, 0xbdb8ade6,
 ];
 
-/** The same with 64 bits of output, as the reference prints them. */
+/** The reference vectors for 64-bit output, in the reference implementation's byte order. */
 const vectors64 = [
   ...['218d1f59b9b83cc8', 'be552412f8387315', '064f39ef7c50eb57', 'ce0f1a45f7060679'],
   ...['d5e78a175be52ea1', 'cb9d7c3f2f3db580', 'ce3e91358aa2bc25', 'ff202728b07bc684'],
 ];
 
-/** The definition, word by word in unbounded integers; shares nothing with the code under test. */
+/** A direct BigInt implementation of HalfSipHash that shares no code with the one under test. */
 function byDefinition(k0: number, k1: number, bytes: Uint8Array): number {
   const word = 2n ** 32n;
   const left = (x: bigint, n: bigint) => ((x << n) | (x >> (32n - n))) % word;
@@ -51,7 +51,7 @@ function byDefinition(k0: number, k1: number, bytes: Uint8Array): number {
 }
 
 describe('keyed hash', () => {
-  it('answers the reference vectors of HalfSipHash-2-4', () => {
+  it('matches the HalfSipHash-2-4 reference vectors', () => {
     const message = Buffer.from(vectors.map((_, index) => index));
     const found = vectors.map((_, length) =>
       halfSipHash(0x03020100, 0x07060504, message.subarray(0, length)),
@@ -59,7 +59,7 @@ describe('keyed hash', () => {
     expect(found).to.deep.equal(vectors);
   });
 
-  it('answers those of the variant with 64 bits, of as many bytes as it is told', () => {
+  it('matches the 64-bit reference vectors, hashing only the given length', () => {
     const message = Buffer.from([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
     const found = vectors64.map((_, length) => {
       const hash = { low: 0, high: 0 };
@@ -72,7 +72,7 @@ describe('keyed hash', () => {
     expect(found).to.deep.equal(vectors64);
   });
 
-  it('answers as the definition does, for every key and message', () => {
+  it('matches a reference implementation for random keys and messages', () => {
     const u32 = fc.nat({ max: 2 ** 32 - 1 });
     fc.assert(
       fc.property(u32, u32, fc.uint8Array({ maxLength: 300 }), (k0, k1, bytes) => {
@@ -82,7 +82,7 @@ describe('keyed hash', () => {
     );
   });
 
-  it('leaves out the bytes before its start', () => {
+  it('ignores the bytes before the start offset', () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array({ maxLength: 40 }), (before, bytes) => {
         const all = Buffer.concat([before, bytes]);
@@ -91,7 +91,7 @@ describe('keyed hash', () => {
     );
   });
 
-  it('takes a key half as signed or unsigned alike', () => {
+  it('gives the same hash for signed and unsigned key halves', () => {
     const bytes = Buffer.from('user:{42}:cart');
     expect(halfSipHash(-1, -2, bytes)).to.equal(halfSipHash(0xffffffff, 0xfffffffe, bytes));
   });

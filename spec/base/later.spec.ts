@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { allOf, Deferred, isLater, after as onceHere, tell } from '../../lib/base/later.ts';
 
-describe('later', () => {
-  it('goes on at once with a value that is here', () => {
+describe('MaybePromise and Deferred', () => {
+  it('runs the callback synchronously for a plain value', () => {
     expect(onceHere(3, (value) => value + 1)).to.equal(4);
     expect(() =>
       onceHere(3, () => {
@@ -12,7 +12,7 @@ describe('later', () => {
     ).to.throw('at once');
   });
 
-  it('waits for all of several, but not after one has failed', () => {
+  it('waits for all results but rejects on the first error', () => {
     const cells = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
     const both = allOf([undefined, ...cells.slice(0, 2)], (cell) => cell);
     const all = allOf(cells, (cell) => cell);
@@ -24,15 +24,15 @@ describe('later', () => {
     expect([both.pending, allOf([], () => 1).pending]).to.deep.equal([false, false]);
   });
 
-  it('takes no record for a value to come, even one with a `then`', () => {
-    // biome-ignore lint/suspicious/noThenProperty: that is the case.
+  it('does not treat a plain object with a `then` property as a promise', () => {
+    // biome-ignore lint/suspicious/noThenProperty: this is the case under test.
     expect(isLater<unknown>({ then: () => 1 })).to.equal(false);
     expect(isLater<unknown>(null)).to.equal(false);
     expect(isLater(new Deferred())).to.equal(true);
     expect(isLater(Promise.resolve(1))).to.equal(true);
   });
 
-  it('goes on in the turn in which the value comes, in the order of the listeners', () => {
+  it('calls listeners synchronously on resolution, in registration order', () => {
     const cell = new Deferred<number>();
     const heard: string[] = [];
     for (const name of ['first', 'second', 'third']) {
@@ -49,7 +49,7 @@ describe('later', () => {
     expect(heard.at(-1)).to.equal('late 5');
   });
 
-  it('tells an object that listens in its turn among callbacks, and of a promise too', async () => {
+  it('notifies listener objects in order with callbacks, and supports native promises', async () => {
     const cell = new Deferred<number>();
     const heard: string[] = [];
     const listener = {
@@ -70,7 +70,7 @@ describe('later', () => {
     expect(heard.slice(-2)).to.deep.equal(['object 7', 'object: broken']);
   });
 
-  it('settles once: what comes afterwards changes nothing', async () => {
+  it('ignores resolve and reject once it has settled', async () => {
     const settled = new Deferred<number>();
     settled.settle(1);
     settled.settle(2);
@@ -82,7 +82,7 @@ describe('later', () => {
     expect(await failed.then(undefined, String)).to.equal('Error: first');
   });
 
-  it('follows what a listener returns, later or a promise, and hands failures on', async () => {
+  it('adopts a Deferred or promise returned by a callback, and rejects if it throws', async () => {
     const cell = new Deferred<number>();
     const inner = new Deferred<number>();
     const chained = onceHere(cell, () => inner);
@@ -101,7 +101,7 @@ describe('later', () => {
     );
   });
 
-  it('passes a failure by those who only want the value, to the first who asks', async () => {
+  it('propagates a rejection to the first error handler in the chain', async () => {
     const cell = new Deferred<number>();
     const end = cell.then((value) => value + 1).then((value) => value + 1);
     cell.fail(new Error('lost'));
@@ -115,7 +115,7 @@ describe('later', () => {
     expect(await end.then(undefined, () => 0)).to.equal(0);
   });
 
-  it('counts a value that is expected only once it is confirmed, and it may fail instead', () => {
+  it('withholds an expected value until it is confirmed, and can still be rejected', () => {
     const heard: unknown[] = [];
     const cells = [new Deferred<number>(), new Deferred<number>()] as const;
     for (const cell of cells) {
@@ -137,7 +137,7 @@ describe('later', () => {
 
   const steps = ['expect', 'confirm', 'settle', 'fail', 'shape', 'shape with an error'] as const;
 
-  it('gives a value another form with the outcome of `then`, whatever happens to it when', () => {
+  it('gives the same result for `map` and `then` under any order of events', () => {
     const end = (shapes: 'shape' | 'then', order: readonly (typeof steps)[number][]): unknown => {
       const cell = new Deferred<string>();
       let formed = cell;

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { LinkedMap } from '../../lib/base/linked-map.ts';
 
-describe('a linked map', () => {
-  it('holds what a Map would, and its oldest entry is the one that was set longest ago', () => {
+describe('LinkedMap', () => {
+  it('behaves like a Map and reports the least recently set entry as the oldest', () => {
     const step = fc.record({
       key: fc.integer({ min: 0, max: 6 }),
       does: fc.constantFrom('set', 'set', 'set', 'delete', 'evict', 'clear'),

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { PlaceIndex } from '../../lib/base/place-index.ts';
 
-describe('an index of places', () => {
-  it('finds the first places of many hashes as it finds them one by one', () => {
-    // Few and close, so that they share cells.
+describe('OffsetIndex', () => {
+  it('returns the same offsets from a batch lookup as from individual lookups', () => {
+    // A narrow range of hashes forces collisions.
     const hashes = fc.array(fc.nat(60), { maxLength: 80 });
     fc.assert(
       fc.property(hashes, hashes, (held, asked) => {

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { humanSize, parseInteger, parseSize } from '../../lib/base/units.ts';
 
-describe('units', () => {
-  it('reads sizes as redis.conf writes them, in either case', () => {
+describe('size and integer parsing', () => {
+  it('parses redis.conf sizes case-insensitively', () => {
     const sizes: readonly [string, number][] = [
       ['0', 0],
       ['100', 100],
@@ -17,20 +17,20 @@ describe('units', () => {
     for (const [text, bytes] of sizes) expect(parseSize(text), text).to.equal(bytes);
   });
 
-  it('answers undefined for what is no size, or none that a number can hold', () => {
+  it('returns undefined for a malformed or overflowing size', () => {
     for (const text of ['', ' 1', '-1', '1.5mb', 'kb', '1tb', '1e3', '999999999999999gb']) {
       expect(parseSize(text), text).to.equal(undefined);
     }
   });
 
-  it('answers undefined for what is no integer, or not a safe one', () => {
+  it('returns undefined for a malformed or unsafe integer', () => {
     expect([parseInteger('-12'), parseInteger('007')]).to.deep.equal([-12, 7]);
     for (const text of ['', '+1', '1.0', '0x1', '9007199254740992', '1 ']) {
       expect(parseInteger(text), text).to.equal(undefined);
     }
   });
 
-  it('shows sizes as INFO does', () => {
+  it('formats sizes as INFO does', () => {
     const shown: readonly [number, string][] = [
       [0, '0B'],
       [1023, '1023B'],

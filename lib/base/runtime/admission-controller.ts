@@ -1,59 +1,65 @@
 /**
- * Paces background work, for which no client waits: scans, transfers, hand-off, anti-entropy,
- * sweeps (Dynamo 6.5). The work is cut into slices of a few milliseconds and asks here before each
- * one. It waits for a pause that grows while clients are slowed down and shrinks while they are
- * not. The pause has a limit, because a busy ring must heal too.
+ * Throttles background work: scans, transfers, handoff, anti-entropy and sweeps (Dynamo, section
+ * 6.5). The work runs in slices of a few milliseconds and asks for admission before each one. The
+ * pause between slices grows while client latency is elevated and shrinks otherwise. It is capped,
+ * because a busy ring must still repair itself.
  *
- * While a ring serves clients there is always some pause, because several nodes may share a
- * machine, and a burst of work at one would slow down the clients of the others.
+ * A minimum pause applies whenever clients are being served. Several nodes may share a machine, and
+ * a burst of work on one would slow down the clients of the others.
  *
- * Two values show whether clients are slowed down: the mean time of their operations and the delay
- * of the event loop. Each is compared with its usual value in moments without background work, so
- * that a slow disk or a heavy load alone does not stop the work. The usual value is a median,
- * because single seconds may be far off: a new node that starts on the same machine holds up all
- * others just before it asks for its data.
+ * Two signals are monitored: mean operation latency and event-loop delay. Each is compared with a
+ * baseline measured while background work is idle, so a slow disk or heavy load alone does not
+ * throttle the work. The baseline is a median, to ignore outliers: for example, a new node that
+ * starts on the same machine delays all the others just before it requests its data.
  *
- * Clients may also become slower for another reason: there are more of them, or each write goes to
- * the owners of two layouts. So where they stay slow in every moment while the work all but stands
- * still, it is not the cause, and what they feel becomes the usual value.
+ * Latency may also rise for unrelated reasons, such as more clients or writes that go to the owners
+ * in two layouts. If it stays high while background work is almost stopped, that work is not the
+ * cause, and the baseline adapts to the new latency.
  */
 import { Fifo } from '../fifo.ts';
 import { outcomeOf } from '../later.ts';
 import type { System, Timer } from './ports.ts';
 
 export interface Background {
-  /** Settles when the next slice may begin. */
+  /** Resolves when the next slice of background work may start. */
   slice(): Promise<void>;
 }
 
 const tickMs = 50;
-/**
- * For so many ticks after a client was served there is a pause in any case, of at least so long.
- */
+/** For this many ticks after a client request, the pause is at least `servingPauseMs`. */
 const servingTicks = 20;
 const servingPauseMs = 10;
 const pauseMsMax = 100;
-/** With pauses of this length the work takes so little that clients hardly feel it. */
+/** With pauses this long, background work has a negligible effect on clients. */
 const pauseMsStill = 50;
-/** Slices that together take less time share a turn, so that small ones do not pause each. */
+/**
+ * Consecutive slices run without a pause for this long, so that tiny slices do not each pay for
+ * one.
+ */
 const turnMs = 2;
-/** The shortest pause; a shorter one is not worth a timer. */
+/** A shorter pause is not worth a timer. */
 const pauseMsMin = 1;
-/** So that the pause shrinks though half of all ticks are worse than usual, by chance. */
+/**
+ * Decay outweighs growth, so the pause shrinks even if noise puts half of all ticks above the
+ * baseline.
+ */
 const growth = 1.5;
 const decay = 0.5;
-/** Clients may still be slowed down by a slice that ran so long ago, here or at another node. */
+/**
+ * Background work counts as idle this long after its last slice. Until then it may still affect
+ * clients, on this node or another.
+ */
 const quietAfterMs = 2000;
-/** By what fraction a tick moves the usual value: in quiet moments, and while work goes on. */
+/** Fraction by which one tick moves the baseline while background work is idle or busy. */
 const quietStep = 0.01;
 const busyStep = 0.0001;
-/** The lowest usual value; shorter times cannot be measured. */
+/** Lower bound of the baseline. Shorter times cannot be measured. */
 const usualMsMin = 0.1;
-/** How far a value may exceed the usual one: as a factor, and in milliseconds. */
+/** Latency is elevated if it exceeds baseline * `tolerance` + `toleratedMs`. */
 const tolerance = 1.1;
 const toleratedMs = 0.3;
 
-/** Compares the mean of one tick with the median of quiet ticks. */
+/** Compares each tick's mean latency with a running median of ticks without background work. */
 class Feeling {
   #sumMs = 0;
   #count = 0;
@@ -65,8 +71,9 @@ class Feeling {
   }
 
   /**
-   * Ends a tick; true if it was worse than usual. Quiet ticks set the usual value, and so do those
-   * in which the work does not matter.
+   * Ends a tick and returns true if latency was elevated while background work was active.
+   * `adaptQuickly` lets the baseline follow this tick at the idle rate; pass true when background
+   * work cannot be the cause.
    */
   judge(isQuiet: boolean, isBlameless = isQuiet): boolean {
     if (this.#count === 0) return false;
@@ -91,9 +98,9 @@ export class AdmissionController implements Background {
   #turnAtMs = Number.NEGATIVE_INFINITY;
   #isGranting = false;
   #ticksWithoutClients = Number.POSITIVE_INFINITY;
-  /** Since when the work has all but stood still. */
+  /** When the pause reached `throttledPauseMs`, or Infinity if it is currently shorter. */
   #stillSinceMs = Number.POSITIVE_INFINITY;
-  /** Long work that clients wait for. */
+  /** Number of long-running tasks that clients are waiting for. */
   #urgent = 0;
   #isStopped = false;
   #tickedAtMs = 0;
@@ -103,7 +110,7 @@ export class AdmissionController implements Background {
     this.#system = system;
   }
 
-  /** The pause between two turns in ms; 0 if clients are not slowed down. */
+  /** The adaptive pause between bursts of slices, or 0 if client latency is normal. */
   get pauseMs(): number {
     return this.#pauseMs;
   }
@@ -113,20 +120,23 @@ export class AdmissionController implements Background {
     this.#timer = this.#system.timers.every(tickMs, () => this.#tick());
   }
 
-  /** Work that still waits gets its turn, and sees then that the node is stopping. */
+  /** Removes the pause, so that waiting tasks resume and notice that the node is stopping. */
   stop(): void {
     this.#timer?.cancel();
     this.#pauseMs = 0;
     this.#isStopped = true;
   }
 
-  /** Records how long an operation of a client took. */
+  /** Records the latency of a client operation. */
   observe(ms: number): void {
     this.#ticksWithoutClients = 0;
     this.#operations.add(ms);
   }
 
-  /** Clients wait for this: until it has ended, background work all but stands still. */
+  /**
+   * Throttles background work to its minimum rate until `work`, which clients are waiting for,
+   * completes.
+   */
   giveWayTo(work: PromiseLike<unknown>): void {
     this.#urgent += 1;
     const end = (): void => {
@@ -142,7 +152,9 @@ export class AdmissionController implements Background {
     });
   }
 
-  /** Runs after everything else in this turn, even without a pause. */
+  /**
+   * Admits the next waiting slice. Always yields to the event loop first, even if no pause is due.
+   */
   #grantNext(): void {
     if (this.#isGranting || this.#waiting.length === 0) return;
     this.#isGranting = true;

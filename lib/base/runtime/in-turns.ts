@@ -1,8 +1,8 @@
-/** Long work in short steps, between which others have their turns. */
+/** Runs a long task in time slices, yielding to the event loop between them. */
 import { Deferred } from '../later.ts';
 import type { System, Timers } from './ports.ts';
 
-/** How long steps go on before the others are let in. */
+/** How long a task runs before it yields. */
 const turnMs = 5;
 
 export async function inTurns(
@@ -17,7 +17,7 @@ export async function inTurns(
   }
 }
 
-/** Settles when others have had their turn. */
+/** Resolves on the next iteration of the event loop. */
 export function nextTurn(timers: Timers): Deferred<void> {
   const turn = new Deferred<void>();
   timers.soon(() => turn.settle());

@@ -1,25 +1,27 @@
 /**
- * Listening on several addresses, as the words of `bind` have it: `*` (all of IPv4), `::*` (all of
- * IPv6), hosts, and `-` before one that need not be there. Used for clients and for peers; the
- * caller supplies the function that listens on one address.
+ * Listens on the addresses of the `bind` directive: `*` (all IPv4), `::*` (all IPv6) or a host,
+ * with a `-` prefix marking an address as optional. Used for both client and peer ports. The caller
+ * supplies the function that listens on one address.
  */
 const reasons: ReadonlyMap<string, string> = new Map([
   ['EADDRINUSE', 'the port is in use'],
-  ['EEXIST', 'another file is there'],
+  ['EEXIST', 'a file already exists at that path'],
   ['EADDRNOTAVAIL', 'this machine has no such address'],
   ['EAFNOSUPPORT', 'this machine does not support the address family'],
   ['EACCES', 'permission denied'],
-  ['ENOTFOUND', 'the name is unknown'],
+  ['ENOTFOUND', 'the host name cannot be resolved'],
   ['ENOENT', 'there is no such directory'],
 ]);
 
 /**
- * For every socket that listens: IPv6 alone, and no other process behind the same port. Workers of
- * `node:cluster` would share it, and each get some of the clients.
+ * Options for every listening socket: no dual-stack binding and no port sharing. Otherwise
+ * `node:cluster` workers would share the port and each receive some of the clients.
  */
 export const ownPort = { ipv6Only: true, exclusive: true } as const;
 
-/** An address with `-` may be absent; a port that is taken is an error all the same. */
+/**
+ * Errors that are ignored for an optional (`-`) address. A port that is in use is still an error.
+ */
 const absentCodes: ReadonlySet<string> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENOTFOUND']);
 
 const wildcards: ReadonlyMap<string, string> = new Map([
@@ -27,13 +29,13 @@ const wildcards: ReadonlyMap<string, string> = new Map([
   ['::*', '::'],
 ]);
 
-/** Its message says in one line why listening failed. */
+/** A failure to bind, with a one-line message for the operator. */
 export class ListenError extends Error {
   readonly code: string;
 
   /**
-   * `place`: host and port, or a path. `reason` stands for a code that is not in the table.
-   * `directive`: which port it is, where the operator may never have named it.
+   * `address` is host:port or a socket path. `reason` is used for a code that is missing from
+   * `reasons`. `directive` identifies the port, which the operator may never have set explicitly.
    */
   constructor(place: string, code: string, reason: string = code, directive = '') {
     const where = place + (directive && ` (${directive})`);
@@ -49,8 +51,8 @@ interface Listening {
 }
 
 /**
- * Listens on all of `binds`; port 0 takes one free port for all of them. Rejects with a
- * ListenError, and then listens on none.
+ * Listens on every address in `binds`. Port 0 picks one free port for all of them. On failure,
+ * closes all listeners and rejects with a `ListenError`.
  */
 export async function listenOnAll<T extends Listening>(
   binds: readonly string[],
@@ -73,7 +75,11 @@ export async function listenOnAll<T extends Listening>(
     }
   }
   if (listeners.length === 0) {
-    throw new ListenError(`${binds.join(' ')}:${port}`, 'none', 'no address is there');
+    throw new ListenError(
+      `${binds.join(' ')}:${port}`,
+      'none',
+      'none of the addresses is available',
+    );
   }
   return { listeners, port: boundPort };
 }

@@ -1,9 +1,10 @@
 /**
- * Where the lines of the log go: a file, or a descriptor that is open already. Writing never fails.
- * What cannot be written now (a full disk, a directory that is gone, a pipe that is full or has no
- * reader) waits, up to a limit, for the next line or the next second.
+ * Writes log lines to a file or an open descriptor, and never throws. If a write fails (full disk,
+ * missing directory, or a pipe that is full or has no reader), lines are buffered up to a limit and
+ * retried with the next line or after a second.
  *
- * A file is opened anew as soon as its name leads elsewhere, so a rotation needs no signal.
+ * The file is reopened whenever its path refers to a different inode, so log rotation needs no
+ * signal.
  */
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -13,11 +14,14 @@ import { makeDirectories } from './directories.ts';
 
 const waitingBytesMax = 1024 * 1024;
 const retryMs = 1000;
-/** At its end; a named pipe that nothing reads, or that is full, refuses instead of waiting. */
+/**
+ * Non-blocking append, so that a named pipe that is full or has no reader fails instead of
+ * blocking.
+ */
 const openFlags =
   constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 
-/** A file that is open, and what tells it from another one that has taken its name. */
+/** An open file, with the device and inode that are used to detect rotation. */
 interface OpenFile {
   readonly descriptor: number;
   readonly device: number;
@@ -36,8 +40,8 @@ export class LogFile {
   #isClosed = false;
 
   /**
-   * `target`: a path, or an open descriptor. `onRecovered` hears how many lines did not fit among
-   * those that waited, once these are written.
+   * `target` is a path or an open descriptor. If the buffer overflowed, `onRecovered` receives the
+   * number of dropped lines once writing works again.
    */
   constructor(target: string | number, onRecovered: (linesLost: number) => void) {
     this.#onRecovered = onRecovered;
@@ -46,7 +50,7 @@ export class LogFile {
     this.#flush();
   }
 
-  /** Why lines have to wait; undefined: they are written. */
+  /** The error that currently prevents writing, if any. */
   get fault(): Error | undefined {
     return this.#fault;
   }
@@ -86,7 +90,7 @@ export class LogFile {
     if (linesLost > 0) this.#onRecovered(linesLost);
   }
 
-  /** The rest of a line that was written in part stays first. */
+  /** After a partial write, the remainder of the line stays at the front of the buffer. */
   #writeWaiting(descriptor: number): void {
     for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
       const written = writeSync(descriptor, first);
@@ -96,7 +100,7 @@ export class LogFile {
     }
   }
 
-  /** Where the name cannot be followed, the file that is open goes on. */
+  /** Reopens the file if it was rotated. If that fails, keeps using the old descriptor. */
   #currentFile(): OpenFile {
     if (this.#path === undefined && this.#file !== undefined) return this.#file;
     try {
@@ -108,7 +112,7 @@ export class LogFile {
   }
 }
 
-/** `current`, if that is still what the path leads to; else it is closed and another one opened. */
+/** Returns `current` if `path` still refers to it. Otherwise opens `path` and closes `current`. */
 function fileAt(path: string, current: OpenFile | undefined): OpenFile {
   const name = bytesOf(path);
   const found = statSync(name, { throwIfNoEntry: false });

@@ -1,13 +1,15 @@
 /**
- * What requests have waited for of late, by the slots of their keys, so that SLOWLOG can name it.
- * Only waits that help to make a request slow are kept; any other costs one comparison.
+ * Records recent long waits by hash slot, so that SLOWLOG can show why a request was slow. A wait
+ * below the threshold is ignored at the cost of one comparison.
  */
 import type { Clock } from './ports.ts';
 
 /**
- *   queue   others that had the key, or too many operations at once
- *   quorum  other nodes
- *   disk    the disk of this node
+ * The reasons for which a request waits:
+ *
+ *   queue   earlier requests on the key, or the concurrency limit
+ *   quorum  replies from other nodes
+ *   disk    the local disk
  */
 const waitReasons = ['queue', 'quorum', 'disk'] as const;
 export type WaitReason = (typeof waitReasons)[number];
@@ -25,23 +27,23 @@ interface LongWait extends Wait {
   readonly slot: number;
 }
 
-/** The wait of writes that have reached the disk together. */
+/** The disk wait of one batch of writes. */
 interface LongWrite extends Wait {
   readonly slots: ReadonlySet<number>;
 }
 
-/** Slots share lists, so that memory is bounded whatever is slow. */
+/** Slots share a fixed number of lists, which bounds memory use. */
 const listsCount = 256;
 const listLengthMax = 32;
 
 export class LongWaits {
-  /** Shorter waits are not kept. */
+  /** Waits shorter than this are ignored. */
   shortestMs = Number.POSITIVE_INFINITY;
   readonly #clock: Clock;
-  /** The latest of each list, oldest first. */
+  /** The most recent waits for each group of slots, oldest first. */
   readonly #lists: LongWait[][] = Array.from({ length: listsCount }, () => []);
 
-  /** The latest, oldest first. */
+  /** The most recent slow batches, oldest first. */
   readonly #writes: LongWrite[] = [];
 
   constructor(clock: Clock) {
@@ -52,7 +54,7 @@ export class LongWaits {
     return this.#clock.monotonicMs();
   }
 
-  /** Something on this slot has waited. */
+  /** Records that a request on this slot had to wait. */
   note(reason: WaitReason, slot: number, sinceMs: number, untilMs = this.nowMs): void {
     if (untilMs - sinceMs < this.shortestMs) return;
     const list = this.#listOf(slot);
@@ -60,14 +62,17 @@ export class LongWaits {
     if (list.length > listLengthMax) list.shift();
   }
 
-  /** As `note`, for all slots of something that has waited until now. */
+  /** Records a wait that has just ended for each of a request's slots. */
   noteAll(reason: WaitReason, sinceMs: number, slots: () => readonly number[]): void {
     const { nowMs } = this;
     if (nowMs - sinceMs < this.shortestMs) return;
     for (const slot of new Set(slots())) this.note(reason, slot, sinceMs, nowMs);
   }
 
-  /** The disk has these writes by now, often hundreds: they are kept as one. */
+  /**
+   * Records the disk wait of a batch that has just committed. One entry covers all its writes, of
+   * which there are often hundreds.
+   */
   noteWrites(sinceMs: number, slots: () => ReadonlySet<number>): void {
     const untilMs = this.nowMs;
     if (untilMs - sinceMs < this.shortestMs) return;
@@ -75,7 +80,7 @@ export class LongWaits {
     if (this.#writes.length > listLengthMax) this.#writes.shift();
   }
 
-  /** How many milliseconds a request on these slots has waited for what, in that time. */
+  /** Returns the milliseconds, by reason, that a request on these slots waited during `time`. */
   during(time: Span, slots: readonly number[]): ReadonlyMap<WaitReason, number> {
     const waits: Wait[] = [];
     for (const slot of slots) {
@@ -85,7 +90,7 @@ export class LongWaits {
       }
     }
     const queue = spanOf('queue', waits, time);
-    // Other nodes are asked once the request has its turn.
+    // A request contacts other nodes only after it leaves the queue.
     const inTurn = { ...time, sinceMs: queue?.untilMs ?? time.sinceMs };
     const spans = {
       queue,
@@ -109,7 +114,7 @@ function overlap(a: Span, b: Span): boolean {
   return a.untilMs > b.sinceMs && a.sinceMs < b.untilMs;
 }
 
-/** From the first to the last of the waits for this reason, as far as they lie in `time`. */
+/** Returns the span from the first to the last wait with this reason, clipped to `time`. */
 function spanOf(reason: WaitReason, waits: readonly Wait[], time: Span): Span | undefined {
   let sinceMs = Number.POSITIVE_INFINITY;
   let untilMs = Number.NEGATIVE_INFINITY;

@@ -1,21 +1,21 @@
 /**
- * The interfaces through which time, chance and the log come in. `base/runtime/system.ts` has the real
- * ones; the simulator brings its own. Nothing else in `lib/` reads a clock, starts a timer or draws
- * a random number.
+ * Injected interfaces for time, randomness and logging. `base/runtime/system.ts` provides the real
+ * implementations, and the simulator provides its own. No other code in `lib/` reads a clock,
+ * starts a timer or generates random numbers directly.
  */
 export interface Clock {
   /**
-   * Wall clock, whole milliseconds since 1970. May step in either direction: only for expiry and
-   * stamps.
+   * Unix time in whole milliseconds. It can jump in either direction, so use it only for expiry and
+   * timestamps.
    */
   wallMs(): number;
-  /** Never goes back; milliseconds with a fraction, from an arbitrary origin. For durations. */
+  /** Monotonic time in fractional milliseconds from an arbitrary origin. Use it for durations. */
   monotonicMs(): number;
-  /** Processor time that this process has used since it began. */
+  /** CPU time used since the process started. */
   processorMs(): number;
 }
 
-/** Returned by `after` and `every`. */
+/** A handle for cancelling a scheduled callback. */
 export interface Timer {
   cancel(): void;
 }
@@ -23,16 +23,17 @@ export interface Timer {
 export interface Timers {
   after(delayMs: number, run: () => void): Timer;
   every(periodMs: number, run: () => void): Timer;
-  /** Runs after this turn and before the event loop waits for new events (setImmediate). */
+  /**
+   * Runs the callback after the current tick, before the event loop waits for I/O (`setImmediate`).
+   */
   soon(run: () => void): void;
 }
 
-/** Settles after the delay. */
 export function pause(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((settle) => timers.after(delayMs, settle));
 }
 
-/** Settles with `work`, or after the delay. */
+/** Waits for `work`, but resolves after `delayMs` at the latest. */
 export async function atMost(timers: Timers, delayMs: number, work: Promise<void>): Promise<void> {
   let timer: Timer | undefined;
   const late = new Promise<void>((settle) => {
@@ -43,10 +44,10 @@ export async function atMost(timers: Timers, delayMs: number, work: Promise<void
 }
 
 export interface Random {
-  /** Uniform over 0..2^48-1: actors, epochs. */
+  /** Returns a uniform integer in 0..2^48-1, for actor and epoch IDs. */
   u48(): number;
   bytes(count: number): Buffer;
-  /** Uniform over 0..below-1; below is at most 2^31. */
+  /** Returns a uniform integer in 0..below-1. `below` must not exceed 2^31. */
   below(below: number): number;
 }
 
@@ -59,7 +60,7 @@ export interface Log {
   warning(message: string, fields?: object): void;
 }
 
-/** Keyed and plain hashes of the platform; handed to pure code as functions. */
+/** The platform's hash functions, injected so that pure code need not import them. */
 export interface Hashes {
   hmacSha256(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer;
   sha256(bytes: Uint8Array): Buffer;
@@ -68,7 +69,7 @@ export interface Hashes {
   equal(a: Uint8Array, b: Uint8Array): boolean;
 }
 
-/** A snapshot of the process for INFO. */
+/** Process statistics for INFO. */
 export interface ProcessFacts {
   readonly processId: number;
   readonly uptimeMs: number;

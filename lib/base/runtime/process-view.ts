@@ -1,4 +1,4 @@
-/** What Node says of its process, when asked. It belongs to all nodes that run in it. */
+/** Process statistics and resource limits. They are shared by all nodes running in the process. */
 import { totalmem } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { ProcessFacts } from './ports.ts';
@@ -9,7 +9,9 @@ const resolutionMs = 10;
 const delay = monitorEventLoopDelay({ resolution: resolutionMs });
 let memory = process.memoryUsage();
 
-/** Begins to watch the event loop; the function returned takes a snapshot. */
+/**
+ * Starts monitoring event-loop delay and returns a function that samples the process statistics.
+ */
 export function processFacts(): () => ProcessFacts {
   delay.enable();
   return () => {
@@ -32,7 +34,10 @@ export function processFacts(): () => ProcessFacts {
   };
 }
 
-/** Node opens a file to find out. Without a descriptor for that, it is what it was. */
+/**
+ * Node opens a file to read memory usage. If no descriptor is available, returns the previous
+ * reading.
+ */
 function memoryUsage(): NodeJS.MemoryUsage {
   try {
     memory = process.memoryUsage();
@@ -40,15 +45,15 @@ function memoryUsage(): NodeJS.MemoryUsage {
   return memory;
 }
 
-/** What the machine has, or the process may use of it, as in a container. */
+/** Returns the machine's memory, or the container's limit if that is lower. */
 export function memoryMaxBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
 
-/** How many files and sockets the process may have open; Infinity where there is no such limit. */
+/** Returns the soft limit on file descriptors, or Infinity if there is none. */
 export function openFilesMax(): number {
   const { report } = process;
-  // Else Node looks up the names of all addresses.
+  // Otherwise the report does a reverse DNS lookup for every socket address.
   const excludesNetwork: unknown = Reflect.get(report, 'excludeNetwork');
   Reflect.set(report, 'excludeNetwork', true);
   const { userLimits } = report.getReport() as {

@@ -1,7 +1,7 @@
 /**
- * Keeps a log readable whatever others do: of one text so many lines are written in a minute, and
- * the rest is counted. Wrong passwords, clients that are cut off, refused connections: what causes
- * them can come a thousand times a second.
+ * Limits how often each log message is written per minute, and counts the suppressed lines. Events
+ * such as failed logins, disconnected clients and refused connections can occur a thousand times a
+ * second.
  */
 export const linesPerPeriod = 60;
 export const periodMs = 60_000;
@@ -15,14 +15,17 @@ export class Repetitions {
   #counts = new Map<string, number>();
   #periodBeganAtMs = Number.NEGATIVE_INFINITY;
 
-  /** Whether one more line of this text may be written. */
+  /** Counts one occurrence of the message and returns true if it may be logged. */
   admit(text: string): boolean {
     const count = (this.#counts.get(text) ?? 0) + 1;
     this.#counts.set(text, count);
     return count <= linesPerPeriod;
   }
 
-  /** Begins a new period if the last one is over, and says what was held back in that. */
+  /**
+   * If the current period has ended, starts a new one and returns the messages that were
+   * suppressed.
+   */
   turn(nowMs: number): readonly HeldBack[] {
     if (nowMs - this.#periodBeganAtMs < periodMs) return [];
     const held = [...this.#counts]

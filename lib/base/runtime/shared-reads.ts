@@ -1,13 +1,13 @@
 /**
- * Makes all sockets read into one buffer. Node makes a buffer of 64 KB for each read of any other
- * socket, which costs more than parsing what is in it, and is the larger part of what the garbage
- * collector has to look at. The price: the bytes of a `data` event are borrowed for its turn.
+ * Makes all sockets read into one shared buffer. By default Node allocates 64 KB per read, which
+ * costs more than parsing the data and causes most of the GC work. As a result, the bytes of a
+ * `data` event are valid only during that callback.
  */
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
 
 const buffer = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** The option for `connect`. */
+/** The `onread` option for `connect`. */
 export const sharedReads: OnReadOpts = {
   buffer,
   callback(this: Socket, count: number): boolean {
@@ -16,14 +16,13 @@ export const sharedReads: OnReadOpts = {
   },
 };
 
-/** Node itself passes a handle here; its types leave it out. */
+/** Node passes `handle` to this constructor internally, but its type declarations omit it. */
 type Options = SocketConstructorOpts & { readonly handle: object; readonly onread: OnReadOpts };
 
 /**
- * The socket to use in the place of one that a server with `pauseOnConnect` has accepted. Node
- * documents `onread` only for sockets that connect, so a new one takes over the connection. Where
- * the handle is not what Node 20 makes, the answer is the accepted socket itself, which reads as
- * any other.
+ * Returns a replacement for a socket accepted with `pauseOnConnect`. Node supports `onread` only
+ * for outgoing sockets, so the handle is moved to a new socket. If the handle lacks the internals
+ * of Node 20, returns the original socket, which reads normally.
  */
 export function withSharedReads(accepted: Socket): Socket {
   const handle: unknown = Reflect.get(accepted, '_handle');
@@ -32,7 +31,7 @@ export function withSharedReads(accepted: Socket): Socket {
   Reflect.set(accepted, '_handle', null);
   const options: Options = { handle, allowHalfOpen, onread: sharedReads };
   const socket = new Socket(options);
-  // Its server counts a connection until it is closed.
+  // The server must keep counting the connection until it closes.
   Reflect.set(socket, '_server', Reflect.get(accepted, '_server'));
   return socket;
 }

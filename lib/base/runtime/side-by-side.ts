@@ -1,6 +1,6 @@
 /**
- * Calls `run` for every item, in order, with at most `count` calls at a time. After a failure it
- * starts no more, waits for the running ones, and throws the first error.
+ * Calls `run` for each item in order, with at most `concurrency` calls in flight. After a failure
+ * it starts no more, waits for the running calls and throws the first error.
  */
 export async function sideBySide<T>(
   items: readonly T[],

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { readU48 } from '../bytes.ts';
 import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './ports.ts';
 
-// As they are at the load: tests of a program that embeds a node may put false ones in their place.
+// Captured at load time, because the tests of an embedding application may install fake timers.
 const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = realTimers;
 
 const clock: Clock = {
@@ -29,8 +29,7 @@ function timer<T>(handle: T, clear: (handle: T) => void): Timer {
 }
 
 /**
- * Reads random bytes from the operating system by the page, because a call for each number takes 2
- * us.
+ * Fetches random bytes from the operating system a page at a time, because each call costs 2 us.
  */
 class SystemRandom implements Random {
   readonly #pageBytes = 4096;
@@ -46,7 +45,7 @@ class SystemRandom implements Random {
     return count > this.#pageBytes / 4 ? randomBytes(count) : this.#piece(count);
   }
 
-  /** 48 random bits against at most 31: the bias is below 2^-17. */
+  /** Reducing 48 random bits to at most 31 keeps the modulo bias below 2^-17. */
   below(below: number): number {
     return this.u48() % below;
   }
@@ -56,7 +55,7 @@ class SystemRandom implements Random {
     return Buffer.from(this.#page.subarray(at, at + count));
   }
 
-  /** Where so many unused bytes begin in the page. */
+  /** Consumes `count` bytes of the page, refilling it if necessary, and returns their offset. */
   #take(count: number): number {
     if (this.#at + count > this.#page.length) {
       this.#page = randomBytes(this.#pageBytes);

@@ -1,4 +1,4 @@
-/** Lets work begin in the order in which it comes, as long as not too much of it is under way. */
+/** A FIFO semaphore that limits the total weight of the tasks in flight. */
 import { Fifo } from '../fifo.ts';
 
 export class WeightedGate {
@@ -6,7 +6,10 @@ export class WeightedGate {
   readonly #waiting = new Fifo<{ readonly weight: number; begin(): void }>();
   #weight = 0;
 
-  /** Nothing begins while so much is under way; so work of any weight has its turn. */
+  /**
+   * A task starts whenever the weight in flight is below the limit, so even a task heavier than the
+   * limit eventually runs.
+   */
   constructor(weightMax: number) {
     this.#weightMax = weightMax;
   }

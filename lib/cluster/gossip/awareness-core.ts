@@ -1,21 +1,21 @@
 /**
- * A node's judgement of its own health, because a slow node finds all others slow (Lifeguard). The
- * score is 0..7; probes become that many times rarer and more patient. After a standstill and after
- * the start the node's verdicts do not count until links have had time to come back.
+ * Lifeguard's local health score, which keeps a slow node from blaming its peers. The score is
+ * 0..7, and probe intervals and timeouts are multiplied by score + 1. After startup or a process
+ * pause, the node suspects no peer until its links have had time to recover.
  *
- *   a probe was answered               -1
- *   a helper did not even say nay      +1 each
- *   had to refute, or stood still      +1
+ *   a probe was acknowledged              -1
+ *   a relay sent neither ack nor nack     +1 each
+ *   refuted a suspicion, or stalled       +1
  */
 export const scoreMax = 7;
-/** A timer that runs so late shows that the process stood still. */
+/** A timer that fires later than this indicates a process pause. */
 export const lateMs = 250;
 /**
- * How long verdicts do not count after a standstill: a link that broke unnoticed is found after 5 s
- * at most, and dialled every second.
+ * How long after a process pause this node suspects no peer. A silently broken link is detected
+ * within 5 s and is redialled every second.
  */
 export const graceMs = 5000;
-/** The same after the start, when there are no old links. */
+/** The grace period after startup, which is shorter because there are no stale links. */
 export const startGraceMs = 2000;
 
 export class Awareness {
@@ -30,12 +30,12 @@ export class Awareness {
     return this.#score;
   }
 
-  /** The factor by which probes are rarer and more patient. */
+  /** Multiplier for probe intervals and timeouts. */
   get factor(): number {
     return this.#score + 1;
   }
 
-  /** Whether this node's verdicts about others count. */
+  /** True if the grace period has ended, so this node may suspect its peers. */
   isTrusted(nowMs: number): boolean {
     return nowMs >= this.#trustedAtMs;
   }
@@ -45,7 +45,8 @@ export class Awareness {
   }
 
   /**
-   * Compares when something was due with when it happens; true if the process stood still between.
+   * Returns true, and starts a grace period, if a timer fired so late that the process must have
+   * stalled.
    */
   noticeLate(dueAtMs: number, nowMs: number): boolean {
     if (nowMs - dueAtMs <= lateMs) return false;

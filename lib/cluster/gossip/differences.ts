@@ -1,12 +1,12 @@
 /**
- * Finds what rumours have missed: two nodes whose digests stay different compare buckets, then send
- * each other the entries of the buckets that differ.
+ * Anti-entropy for the member table, which repairs updates that rumours missed. If the digests of
+ * two nodes keep differing, they compare buckets and exchange the entries of those that differ.
  *
- *   asker:  my 64 digests                          -> which differ, and my entries in them
- *   asker:  my entries in them that you don't have -> news
+ *   request: 64 bucket digests            -> reply: differing buckets and their entries
+ *   request: entries that the peer lacks  -> reply: a `news` message
  *
- * It begins after rumours have had their time. One comparison at a time is enough, because a node
- * that differs from all others sees that with any of them.
+ * A sync starts only after rumours have had time to spread. One sync at a time is enough, because
+ * any peer can bring an outdated node up to date.
  */
 import type { Deferred } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
@@ -17,15 +17,15 @@ import type { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';
 
 export interface DifferencesOptions {
-  /** Whether rumours are under way that may explain a difference. */
+  /** True if rumours that might explain a digest mismatch are still spreading. */
   areRumoursHot(): boolean;
   encode(entry: Entry): Buffer;
-  /** Takes a peer's answer; undefined if it cannot be read. Must not throw. */
+  /** Decodes and applies a peer's reply. Returns undefined if it is malformed. Must not throw. */
   hear(peer: PeerId, answer: Buffer): Message | undefined;
 }
 
 const settleMs = 1000;
-/** How long a difference waits at most, even if there are always rumours. */
+/** Maximum time that a sync is postponed while rumours keep spreading. */
 const patienceMs = 10_000;
 const pauseMs = 200;
 const timeoutMs = 5000;
@@ -46,7 +46,9 @@ export class Differences {
     this.#options = options;
   }
 
-  /** Notes the digest of a peer, after the rumours of the same message were merged. */
+  /**
+   * Checks a peer's digest for a mismatch. Call it after merging the rumours in the same message.
+   */
   note(peer: PeerId, digest: Buffer): void {
     if (digest.equals(this.#table.digest)) {
       this.#sinceMs = undefined;
@@ -59,7 +61,7 @@ export class Differences {
     this.compare(peer);
   }
 
-  /** Compares with this peer at once, unless too many comparisons are running. */
+  /** Syncs with the peer now, unless another sync is in flight or started very recently. */
   compare(peer: PeerId): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#isUnderWay || nowMs - this.#comparedAtMs < pauseMs) return;
@@ -81,13 +83,13 @@ export class Differences {
     }, end);
   }
 
-  /** Makes the answer to a peer that sent its digests. */
+  /** Builds the reply to a peer's bucket digests. */
   answer(digests: Buffer): Buffer {
     const buckets = this.#table.differing(digests);
     return encodeEntries(buckets, this.#lackedBy(buckets, []));
   }
 
-  /** The entries of these buckets, without those that the other side has just sent. */
+  /** Returns the encoded entries of these buckets, except any that the peer has just sent. */
   #lackedBy(buckets: readonly number[], told: readonly Rumour[]): readonly Buffer[] {
     const known = new Map(told.map(({ entry }) => [entry.id, entry]));
     const lacking: Buffer[] = [];

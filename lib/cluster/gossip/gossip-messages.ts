@@ -1,14 +1,14 @@
 /**
- * The messages of gossip. Probes, their answers and rumours are `news`. If digests stay different,
- * one side sends its `buckets`, and both send the `entries` of those that differ.
+ * Gossip wire format. Probes, probe replies and rumours are sent as `news`. If digests keep
+ * differing, one node sends its `buckets`, and both send the `entries` of the buckets that differ.
  *
- *   news     u8 1 | u8 1 | digest of all (8) | fingerprint of the layouts (8) | rumours
+ *   news     u8 1 | u8 1 | table digest (8) | layout fingerprint (8) | rumours
  *   buckets  u8 1 | u8 2 | 64 digests (8)
  *   entries  u8 1 | u8 3 | varint n | n times u8 differing bucket | rumours
  *   rumours  varint n | n times (varint length | entry | u8 n | n times accuser (20))
  *
- * Accusers are the nodes that found a suspect silent themselves; nodes that only pass the rumour on
- * are not among them.
+ * An accuser is a node whose own probe of the suspect failed. Relaying a rumour does not make a
+ * node an accuser.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -19,11 +19,11 @@ import { accusersMax } from './suspicion-core.ts';
 
 export interface Rumour {
   readonly entry: Entry;
-  /** The accusers of a suspect; at most three. */
+  /** Up to three nodes whose own probes of this suspected member failed. */
   readonly accusers: readonly PeerId[];
 }
 
-/** Digests and fingerprint are views of the bytes. */
+/** A decoded gossip message. The digests and the fingerprint are views of the input buffer. */
 export type Message =
   | {
       readonly kind: 'news';
@@ -42,7 +42,7 @@ const fingerprintBytes = 8;
 
 const format = 1;
 const kinds = { news: 1, buckets: 2, entries: 3 } as const;
-const noun = 'a message of members';
+const noun = 'a gossip message';
 
 export function encodeRumour({ entry, accusers }: Rumour): Buffer {
   const bytes = encodeEntry(entry);
@@ -53,7 +53,7 @@ export function encodeRumour({ entry, accusers }: Rumour): Buffer {
   return writer.done();
 }
 
-/** `rumours` are encoded already. */
+/** `rumours` must already be encoded. */
 export function encodeNews(
   digest: Buffer,
   fingerprint: Buffer,
@@ -80,11 +80,11 @@ export function encodeEntries(buckets: readonly number[], rumours: readonly Buff
   return writeRumours(writer, rumours).done();
 }
 
-/** Throws a CodecError. */
+/** Throws a `CodecError` if the message is malformed. */
 export function decodeMessage(bytes: Buffer): Message {
   const reader = new ByteReader(noun, bytes);
   const found = reader.byte();
-  if (found !== format) throw reader.error(`of format ${found} is not known`);
+  if (found !== format) throw reader.error(`has unknown format ${found}`);
   switch (reader.byte()) {
     case kinds.news: {
       const [digest, fingerprint] = [reader.bytes(digestBytes), reader.bytes(fingerprintBytes)];
@@ -98,11 +98,11 @@ export function decodeMessage(bytes: Buffer): Message {
     case kinds.entries: {
       const buckets = Array.from(reader.bytes(reader.varint()));
       if (buckets.some((bucket) => bucket >= bucketsCount))
-        throw reader.error('has no such bucket');
+        throw reader.error('has an invalid bucket index');
       return { kind: 'entries', buckets, rumours: readRumours(reader) };
     }
     default:
-      throw reader.error('is of a kind that this version does not know');
+      throw reader.error('has an unknown type');
   }
 }
 

@@ -1,17 +1,19 @@
 /**
- * What the members know of each other, for operators and cluster clients: which members are up, at
- * which address, and since which start. It never changes what a node owns, and routes no request
- * (that is `peer-health.ts`). The protocol is SWIM with Lifeguard, over the existing links:
+ * Spreads each member's liveness, address and incarnation, for operators and cluster clients.
+ * Gossip never changes ownership and is not used for routing (see `peer-health.ts`). The protocol
+ * is SWIM with Lifeguard, over the existing peer links:
  *
- *   a probe every 500 ms carries the digest of all entries, and its answer as well; at rest that is
- *   all.  A changed entry is a rumour: told at once to three others every 200 ms, and with probes,
- *   until all have heard it.  Digests that stay different have their differences exchanged.
+ * - Every 500 ms, a probe and its reply carry a digest of the member table. A stable ring sends
+ *   nothing else.
+ * - A changed entry becomes a rumour. It is sent to three peers immediately and then every 200 ms,
+ *   and is piggybacked on probes, until it has reached all members.
+ * - Nodes whose digests keep differing exchange the differing entries.
  *
- *   alive --silent--> suspect --no word from it--> down --its word, one incarnation up--> alive
+ *   alive --probe fails--> suspect --not refuted--> down --higher incarnation--> alive
  *
- * Invariant: only a node itself raises its incarnation, and only upward, so that its latest word
- * outranks everything said of it before. A message to a member that the sender believes to be down
- * says so, and the answer refutes it.
+ * Invariant: only a node itself changes its incarnation, and only upward, so its latest
+ * announcement supersedes all earlier claims about it. A message to a member that is believed to be
+ * down includes that claim, so that the reply can refute it.
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -36,26 +38,27 @@ import { Spreading } from './spreading.ts';
 import { Suspicions } from './suspicions.ts';
 
 export interface GossipOptions {
-  /** Alive, with the incarnation of this start. */
+  /** This node's entry: alive, with the incarnation of the current process. */
   readonly self: Entry;
-  /** The entries that were on the disk. */
+  /** The member entries loaded from disk. */
   readonly known: readonly Entry[];
-  /** Stores the incarnation. */
   rememberIncarnation(incarnation: number): void;
-  /** The fingerprint of the layouts, 8 bytes. */
+  /** Returns the 8-byte fingerprint of this node's ring layouts. */
   fingerprint(): Buffer;
   layoutsDiffer(peer: PeerId): void;
-  /** An entry changed, perhaps this node's own. `before` is undefined if the member was unknown. */
+  /**
+   * Called when any entry changes, including this node's. `before` is undefined for a new member.
+   */
   changed(entry: Entry, before: Entry | undefined): void;
-  /** Messages from nodes that are no members are refused. */
+  /** Used to reject messages from non-members. */
   isMember(peer: PeerId): boolean;
 }
 
 const probePeriodMs = 500;
-/** How long an entry that has `left` is kept, because old news of the member may still arrive. */
+/** How long a `left` entry is retained, because stale rumours about the member may still arrive. */
 const leftMs = 72 * 3_600_000;
 const sweepPeriodMs = 3_600_000;
-/** How many members a node tells itself that it has left; they tell the others. */
+/** Number of peers that a leaving node notifies directly. They gossip to the rest. */
 const farewellPeers = 3;
 const farewellMs = 1000;
 
@@ -69,9 +72,12 @@ export class Gossip {
   readonly #suspicions: Suspicions;
   readonly #probes: Probes;
   readonly #differences: Differences;
-  /** When each member came back to life: links to it may still be missing. */
+  /** When each member became alive again. Links to it may take a while to reconnect. */
   readonly #backSinceMs = new Map<PeerId, number>();
-  /** The facts of this process; a twin (a process with a copy of the directory) may have others. */
+  /**
+   * This process's member info. A clone running on a copy of the data directory may advertise
+   * different values.
+   */
   #facts: MemberFacts;
   #refuted = 0;
   #isRunning = false;
@@ -155,19 +161,19 @@ export class Gossip {
     return this.#table.entries();
   }
 
-  /** Takes an entry from another source, e.g. of a new member, and spreads it if it is news. */
+  /** Merges an entry obtained outside gossip, such as a new member's, and spreads any change. */
   learn(entry: Entry): void {
     this.#merge({ entry, accusers: [] }, this.#own.id);
   }
 
-  /** Spreads a change of this node itself. */
+  /** Updates this node's own entry and spreads the change. */
   say(change: Partial<Pick<Entry, 'facts' | 'twins'>>): void {
     this.#claim(this.#own.incarnation, change);
   }
 
   /**
-   * Leaves for good: this node no longer refutes anything, and the others forget it after 72 hours.
-   * Settles once a member has heard that, or after a second.
+   * Announces that this node has left permanently. It stops refuting, and peers purge its entry
+   * after 72 hours. Resolves when one peer acknowledges, or after a second.
    */
   leave(): Deferred<void> {
     if (this.#own.state !== 'left') this.#put({ ...this.#own, state: 'left' });
@@ -189,7 +195,10 @@ export class Gossip {
     return heard;
   }
 
-  /** Routing has lost this member: probe it out of turn, as the other nodes that lost it do. */
+  /**
+   * Probes a member immediately, because request routing has lost contact with it. Other nodes that
+   * lost contact do the same.
+   */
   suspectNow(id: PeerId): void {
     if (this.#isRunning && this.#table.isPresent(id)) this.#probes.probe(id);
   }
@@ -202,7 +211,7 @@ export class Gossip {
     return this.#system.clock.monotonicMs();
   }
 
-  /* What comes in. */
+  /* Incoming messages. */
 
   #answer({ from, body }: Request): Buffer {
     if (!this.#isRunning) throw new RedisError('ERR this node is stopping');
@@ -213,7 +222,7 @@ export class Gossip {
     return this.#news(from);
   }
 
-  /** Handles an answer; undefined if it cannot be read. */
+  /** Decodes and applies a reply. Returns undefined if it is malformed or gossip has stopped. */
   #heard(peer: PeerId, answer: Buffer): Message | undefined {
     if (!this.#isRunning) return undefined;
     try {
@@ -222,7 +231,7 @@ export class Gossip {
       return message;
     } catch (error) {
       if (!(error instanceof CodecError)) throw error;
-      this.#system.log.warning('a member sent a message that this node cannot read', {
+      this.#system.log.warning('cannot decode a gossip message from a member', {
         peer,
         error,
       });
@@ -236,13 +245,16 @@ export class Gossip {
       for (const rumour of message.rumours) this.#merge(doubted(rumour), from);
       return;
     }
-    // The rumours are views of borrowed bytes, so they are merged in this turn.
+    // The rumours refer to borrowed bytes, so they must be merged in this tick.
     for (const rumour of message.rumours) this.#merge(rumour, from);
     this.#differences.note(from, message.digest);
     if (!message.fingerprint.equals(this.#options.fingerprint())) this.#options.layoutsDiffer(from);
   }
 
-  /** A sender that names no accuser of a suspect is itself the accuser. */
+  /**
+   * Merges a rumour into the table. If a suspicion lists no accuser, the sender counts as the
+   * accuser.
+   */
   #merge({ entry, accusers }: Rumour, from: PeerId): void {
     const { id } = entry;
     if (id === this.#own.id) {
@@ -262,8 +274,9 @@ export class Gossip {
   }
 
   /**
-   * News of an earlier process of this node matters only by its incarnation. If two processes run
-   * under this id and both know it, neither outranks the other's `alive` any more.
+   * Handles a rumour about this node and refutes it if necessary. For an entry from an earlier
+   * process, only the incarnation matters. Two processes that know they share this ID stop
+   * superseding each other's `alive` entries.
    */
   #hearOfSelf(heard: Entry): void {
     const own = this.#own;
@@ -282,16 +295,16 @@ export class Gossip {
     }
   }
 
-  /** A link to this member is ready, perhaps again. */
+  /** Called when a link to the peer is established or re-established. */
   #met(peer: PeerId): void {
     if (!this.#isRunning || !this.#options.isMember(peer)) return;
     if (this.#table.get(peer)?.state !== 'alive') this.#probes.probe(peer);
     this.#differences.compare(peer);
   }
 
-  /* What follows from it. */
+  /* State changes. */
 
-  /** Raises the own incarnation above `outranked` and says `alive`. */
+  /** Announces this node as alive, with an incarnation above `superseded`. */
   #claim(outranked: number, change: Partial<Pick<Entry, 'facts' | 'twins'>>): void {
     this.#facts = change.facts ?? this.#facts;
     const [facts, { nonce }] = [this.#facts, this.#options.self];
@@ -300,7 +313,7 @@ export class Gossip {
     this.#put({ ...this.#own, ...change, facts, nonce, incarnation, state: 'alive' });
   }
 
-  /** This node itself found the member silent. */
+  /** Marks a member as suspect after this node's own probe failed. */
   #suspect(id: PeerId): void {
     const known = this.#table.get(id);
     const nowMs = this.#nowMs;
@@ -308,7 +321,7 @@ export class Gossip {
     if (!this.#awareness.isTrusted(nowMs)) return;
     const backSinceMs = this.#backSinceMs.get(id) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - backSinceMs < graceMs && !this.#transport.isConnected(id)) return;
-    // A probe that began before the member was back proves nothing.
+    // Ignore a probe that may have started before the member came back.
     if (nowMs - backSinceMs < verdictMs * this.#awareness.factor) return;
     this.#merge({ entry: { ...known, state: 'suspect' }, accusers: [this.#own.id] }, this.#own.id);
   }
@@ -331,7 +344,7 @@ export class Gossip {
     this.#options.changed(entry, before);
   }
 
-  /* What goes out. */
+  /* Outgoing messages. */
 
   #tell(entry: Entry): void {
     this.#spreading.tell(entry.id, this.#encode(entry));
@@ -344,8 +357,8 @@ export class Gossip {
   }
 
   /**
-   * News for one peer. If the peer is accused itself, that comes first, so that it can refute at
-   * once.
+   * Builds a `news` message for a peer. Any claim that the peer is not alive goes first, so that it
+   * can refute immediately.
    */
   #news(to: PeerId): Buffer {
     const entry = this.#table.get(to);
@@ -361,8 +374,8 @@ export class Gossip {
 }
 
 /**
- * A `down` among the differences of two tables may be old, so it counts as `suspect`: the member
- * may have come back since.
+ * Treats a `down` entry received in a table sync as `suspect`. The entry may be stale, and the
+ * member may have recovered since.
  */
 function doubted({ entry, accusers }: Rumour): Rumour {
   if (entry.state !== 'down') return { entry, accusers };

@@ -1,52 +1,55 @@
 /**
- * What is known of a node, and which of two entries holds. Nodes may pass on any entry in any
- * order, any number of times; all arrive at one view because `mergeEntries` is the join of a
- * semilattice:
+ * A member's gossip entry and the rules for merging entries. All nodes converge regardless of
+ * reordering or duplication, because `mergeEntries` is a semilattice join:
  *
  *   merge(a, b) = merge(b, a)    merge(a, merge(b, c)) = merge(merge(a, b), c)    merge(a, a) = a
  *
- * A higher incarnation decides alone; only the node itself makes one. Under one incarnation the
- * worse state holds (alive < suspect < down < left), as in SWIM. Normally all facts and nonces
- * under one incarnation come from one process. If a copied directory makes two, the greater one is
- * shown and `twins` collects both nonces.
+ * The higher incarnation always wins, and only the member itself can raise it. Within an
+ * incarnation the worse state wins (alive < suspect < down < left), as in SWIM. An incarnation
+ * normally belongs to one process. If a copied data directory produces two, the greater nonce wins
+ * and `cloneNonces` records both.
  *
- *   entry = u8 1 | id (20) | incarnation (7) | u8 state | nonce u48 | varint n | n twins | facts
+ *   entry = u8 1 | id (20) | incarnation (7) | u8 state | nonce u48 | varint n |
+ *           n clone nonces | member info
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { type MemberFacts, readFacts, writeFacts } from './member-facts.ts';
 
-/** From best to worst; their indexes are part of the wire format. */
+/** Ordered from best to worst. The indexes are part of the wire format. */
 export const entryStates = ['alive', 'suspect', 'down', 'left'] as const;
 export type EntryState = (typeof entryStates)[number];
 
 export interface Entry {
   readonly id: PeerId;
-  /** Boot epoch * 2^20 + counter, remembered by the node itself. */
+  /** Boot epoch * 2^20 + counter. Each node persists its own incarnation. */
   readonly incarnation: number;
   readonly state: EntryState;
   readonly facts: MemberFacts;
-  /** The boot nonce (a u48) of the process that said `alive` last. */
+  /** The u48 boot nonce of the process that most recently announced itself as alive. */
   readonly nonce: number;
-  /** Nonces of processes that ran under this id at once, ascending; normally none. */
+  /**
+   * Boot nonces of processes that ran concurrently under this ID, in ascending order. Normally
+   * empty.
+   */
   readonly twins: readonly number[];
 }
 
 export const idBytes = 20;
-/** The most twins kept; of more, the smallest. */
+/** If there are more clone nonces than this, only the smallest are kept. */
 const twinsMax = 16;
 
 const format = 1;
 const roomBytes = 128;
 
-/** Compares incarnation and state alone. */
+/** True if `a` takes precedence over `b`, considering only incarnation and state. */
 export function supersedes(a: Entry, b: Entry): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   return rankOf(a.state) > rankOf(b.state);
 }
 
-/** Merges two entries of one id. Returns `a` itself if `b` adds nothing. */
+/** Merges two entries for the same member. Returns `a` itself if `b` adds nothing. */
 export function mergeEntries(a: Entry, b: Entry): Entry {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation ? a : b;
   const state = rankOf(b.state) > rankOf(a.state) ? b.state : a.state;
@@ -57,7 +60,7 @@ export function mergeEntries(a: Entry, b: Entry): Entry {
   return { id: a.id, incarnation: a.incarnation, state, facts, nonce, twins };
 }
 
-/** Both lists, ascending and without duplicates; `a` itself if `b` adds nothing. */
+/** Returns the sorted union of two nonce lists, or `a` itself if `b` adds nothing. */
 export function unionOf(a: readonly number[], b: readonly number[]): readonly number[] {
   if (b.length === 0) return a;
   const union = [...new Set([...a, ...b])].sort((x, y) => x - y).slice(0, twinsMax);
@@ -77,15 +80,15 @@ export function encodeEntry({ id, incarnation, state, facts, nonce, twins }: Ent
   return writer.done();
 }
 
-/** Throws a CodecError. Shares no memory with the bytes. */
+/** Throws a `CodecError` if the entry is malformed. The result does not reference `bytes`. */
 export function decodeEntry(bytes: Buffer): Entry {
-  const reader = new ByteReader('an entry of a member', bytes);
+  const reader = new ByteReader('a member entry', bytes);
   const found = reader.byte();
-  if (found !== format) throw reader.error(`of format ${found} is not known`);
+  if (found !== format) throw reader.error(`has unknown format ${found}`);
   const id = reader.bytes(idBytes).toString('hex');
   const incarnation = reader.stamp();
   const state = entryStates[reader.byte()];
-  if (state === undefined) throw reader.error('has a state that this version does not know');
+  if (state === undefined) throw reader.error('has an unknown state');
   const nonce = reader.u48();
   const twins = readTwins(reader);
   const facts = readFacts(reader);
@@ -95,7 +98,7 @@ export function decodeEntry(bytes: Buffer): Entry {
 
 function readTwins(reader: ByteReader): readonly number[] {
   const count = reader.varint();
-  if (count > twinsMax) throw reader.error('has too many twins');
+  if (count > twinsMax) throw reader.error('has too many clone nonces');
   const twins: number[] = [];
   for (let index = 0; index < count; index += 1) {
     const twin = reader.u48();
@@ -109,7 +112,9 @@ function rankOf(state: EntryState): number {
   return entryStates.indexOf(state);
 }
 
-/** A total order of entries under one incarnation, so that every node prefers the same one. */
+/**
+ * Breaks ties between entries of the same incarnation, so that every node picks the same winner.
+ */
 function isGreaterProcess(a: Entry, b: Entry): boolean {
   if (a.nonce !== b.nonce) return a.nonce > b.nonce;
   if (a.facts === b.facts) return false;

@@ -1,7 +1,8 @@
 /**
- * The encoded facts of a node, in introductions and in the stored table of members.
+ * The encoding of a member's name, address, zone and weight, used in introductions and in the
+ * stored member table.
  *
- *   facts = three texts (name, host, zone: varint length, UTF-8) | varints port, peer port, weight
+ *   info = name, host, zone (each varint length, UTF-8) | varints port, peer port, weight
  */
 import type { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
@@ -9,7 +10,7 @@ import type { Member } from './member.ts';
 
 export type MemberFacts = Omit<Member, 'id'>;
 
-/** Of a member that has not been heard of yet. */
+/** Placeholder for a member whose details are not yet known. */
 export const noFacts: MemberFacts = {
   name: '',
   host: '',
@@ -26,7 +27,7 @@ export function writeFacts(writer: ByteWriter, facts: MemberFacts): void {
   writer.varint(facts.port).varint(facts.peerPort).varint(facts.weight);
 }
 
-/** Throws a CodecError. */
+/** Throws a `CodecError` if the input is malformed. */
 export function readFacts(reader: ByteReader): MemberFacts {
   const text = (): string => reader.bytes(reader.varint()).toString();
   const [name, host, zone] = [text(), text(), text()];

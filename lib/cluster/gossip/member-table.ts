@@ -1,13 +1,13 @@
 /**
- * The entries of all members, this node included. Digests show two nodes whether their tables are
- * equal, or in which of 64 buckets they differ.
+ * The gossip entries of all members, including this node. Digests let two nodes check whether their
+ * tables match and, if not, which of the 64 buckets differ.
  *
- *   digest of a bucket = XOR over its entries of hash64(encoded entry)
- *   digest of all      = XOR of the buckets
+ *   bucket digest = XOR of hash64(encoded entry) over its entries
+ *   table digest  = XOR of the bucket digests
  *
- * A change costs two hashes, whatever the number of members. Entries that have `left` are kept for
- * a time, so that older news cannot bring the member back, and are in no digest: nodes forget them
- * at different times, so their digests would never agree.
+ * An update costs two hashes regardless of ring size. `left` entries are retained for a while so
+ * that stale rumours cannot resurrect the member. They are excluded from the digests, because nodes
+ * purge them at different times.
  */
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -16,13 +16,15 @@ import { type Entry, type EntryState, encodeEntry } from './member-entry.ts';
 export const bucketsCount = 64;
 export const digestBytes = 8;
 
-/** Any constants would do: members trust each other, and only chance makes two entries collide. */
+/**
+ * Arbitrary fixed hash keys. Members trust each other, so deliberate collisions are not a concern.
+ */
 const highKeys = [0x243f6a88, 0x85a308d3] as const;
 const lowKeys = [0x13198a2e, 0x03707344] as const;
 
 interface Known {
   readonly entry: Entry;
-  /** Both halves of the hash of the entry; 0 if it is in no digest. */
+  /** The two halves of the entry's hash, or 0 if it is excluded from the digests. */
   readonly high: number;
   readonly low: number;
 }
@@ -33,7 +35,7 @@ export class MemberTable {
   readonly #digest = Buffer.alloc(digestBytes);
   readonly #ids: PeerId[] = [];
   readonly #counts: Record<EntryState, number> = { alive: 0, suspect: 0, down: 0, left: 0 };
-  /** When each member was learnt to have left, oldest first. */
+  /** When this node learned of each member's departure, oldest first. */
   readonly #leftAtMs = new Map<PeerId, number>();
 
   constructor() {
@@ -44,17 +46,17 @@ export class MemberTable {
     return this.#bucketOf(id).get(id)?.entry;
   }
 
-  /** The ids in any order; the order changes when one is forgotten. */
+  /** All member IDs, in no particular order. Positions change when a member is purged. */
   get ids(): readonly PeerId[] {
     return this.#ids;
   }
 
-  /** The number of members that are not down or gone. */
+  /** Number of members that are alive or suspect. */
   get presentCount(): number {
     return this.#counts.alive + this.#counts.suspect;
   }
 
-  /** Whether the member is known and not down or gone. */
+  /** True if the member is alive or suspect. */
   isPresent(id: PeerId): boolean {
     const state = this.get(id)?.state;
     return state === 'alive' || state === 'suspect';
@@ -68,17 +70,17 @@ export class MemberTable {
     for (const { entry } of this.#buckets[index]?.values() ?? []) yield entry;
   }
 
-  /** The digest of all entries, 8 bytes: a view that follows every change. */
+  /** The 8-byte digest of the whole table. The buffer is updated in place. */
   get digest(): Buffer {
     return this.#digest;
   }
 
-  /** The digests of the buckets, 8 bytes each: a view that follows every change. */
+  /** The 8-byte digests of all buckets. The buffer is updated in place. */
   get digests(): Buffer {
     return this.#digests;
   }
 
-  /** The buckets whose digests differ from these. */
+  /** Returns the indexes of the buckets whose digests differ from a peer's. */
   differing(digests: Buffer): readonly number[] {
     const indexes: number[] = [];
     for (let at = 0; at < this.#digests.length; at += digestBytes) {
@@ -88,7 +90,7 @@ export class MemberTable {
     return indexes;
   }
 
-  /** Replaces the entry of this id. `nowMs`: monotonic. */
+  /** Inserts or replaces a member's entry. `nowMs` is monotonic time. */
   put(entry: Entry, nowMs: number): void {
     const { id, state } = entry;
     const bucket = this.#bucketOf(id);
@@ -103,7 +105,7 @@ export class MemberTable {
     else if (before?.entry.state !== 'left') this.#leftAtMs.set(id, nowMs);
   }
 
-  /** Forgets members that were learnt to have left before this moment. */
+  /** Purges members whose departure was recorded before `beforeMs`. */
   forgetLeft(beforeMs: number): void {
     for (const [id, leftAtMs] of this.#leftAtMs) {
       if (leftAtMs >= beforeMs) return;
@@ -121,7 +123,7 @@ export class MemberTable {
     this.#stir(known);
   }
 
-  /** Adds the entry to the digests, or removes it: both are the same XOR. */
+  /** XORs the entry's hash into the digests, which either adds or removes it. */
   #stir({ entry, high, low }: Known): void {
     mix(this.#digest, 0, high, low);
     mix(this.#digests, bucketIndexOf(entry.id) * digestBytes, high, low);

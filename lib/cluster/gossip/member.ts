@@ -1,6 +1,6 @@
-/** The facts of a member of the ring: its name, addresses, zone and weight. */
+/** A ring member's name, addresses, zone and weight. */
 export interface Member {
-  /** 40 hex digits. */
+  /** The node ID, as 40 hex digits. */
   readonly id: string;
   readonly name: string;
   readonly host: string;
@@ -12,10 +12,11 @@ export interface Member {
 }
 
 /**
- * This node's judgement of a peer, for routing. Operators see gossip's instead, because this one
- * changes within milliseconds.
- *   up       answers
- *   suspect  silent for a moment: asked last, waited for least
- *   down     no link, or silent for long: not asked at all
+ * The local failure detector's view of a peer, used for routing. It can change within milliseconds,
+ * so operators are shown the gossip state instead.
+ *
+ *   up       responding
+ *   suspect  briefly unresponsive: contacted last, with the shortest wait
+ *   down     disconnected or unresponsive for long: not contacted
  */
 export type Verdict = 'up' | 'suspect' | 'down';

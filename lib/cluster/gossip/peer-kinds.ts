@@ -1,13 +1,16 @@
-/** Message kinds of gossip. Part of the wire format: `membership/` has the rest of 1..9. */
+/**
+ * Gossip message types. The numbers are part of the wire format; `membership/` uses the rest of
+ * 1..9.
+ */
 export const gossipKinds = {
-  /** News of the members: a digest, rumours, and differences where digests differ. */
+  /** Carries a member table digest and rumours, or a step of a table sync. */
   gossip: 5,
-  /** Asks a helper to probe a member that the sender cannot reach. */
+  /** Asks the receiver to probe a member that the sender cannot reach. */
   relay: 6,
 } as const;
 
 /**
- * How a member refuses a sender that is none. Other nodes, also those of earlier versions, compare
- * this text: it is part of the wire format.
+ * The error sent to a non-member. Peers, including older versions, compare this text, so it must
+ * not change.
  */
 export const noMember = 'ERR you are no member of this ring';

@@ -4,13 +4,13 @@ import { AdmissionController } from '../../../lib/base/runtime/admission-control
 import type { Timer } from '../../../lib/base/runtime/ports.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-/** Clients whose operations take longer while work in the background goes on. */
+/** Simulates clients whose latency rises while background work runs. */
 class World {
   readonly time = new VirtualTime(1);
   readonly controller = new AdmissionController(this.time.system());
   readonly clients: Timer;
   slices = 0;
-  /** What else holds clients up. */
+  /** Extra client latency that is unrelated to background work. */
   heldUpMs = 0;
   #isOver = false;
 
@@ -24,7 +24,7 @@ class World {
     });
   }
 
-  /** Until it is over; each slice takes so long. */
+  /** Runs background slices of `sliceMs` each until the harness is stopped. */
   async work(sliceMs = 1): Promise<void> {
     while (!this.#isOver) {
       await this.controller.slice();
@@ -41,8 +41,8 @@ class World {
   }
 }
 
-describe('the admission controller', () => {
-  it('gives work a sixth of the time while clients do not feel it', async () => {
+describe('AdmissionController', () => {
+  it('gives background work a sixth of the time while client latency is normal', async () => {
     const world = new World(4, 4.5);
     await world.time.advance(1000);
     void world.work();
@@ -52,7 +52,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('lets work go on without a pause while there are no clients', async () => {
+  it('runs background work without pauses when there are no clients', async () => {
     const world = new World(4, 4);
     await world.time.advance(1000);
     world.clients.cancel();
@@ -63,7 +63,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('makes it pause when clients feel it, never for ever, and forgets that in time', async () => {
+  it('throttles background work without starving it, and only if client latency rises', async () => {
     const world = new World(2, 20);
     await world.time.advance(1000);
     void world.work();
@@ -79,7 +79,7 @@ describe('the admission controller', () => {
     calm.end();
   });
 
-  it('lets slices that are over soon share a turn between two pauses', async () => {
+  it('runs several short slices between two pauses', async () => {
     const slicesOf = async (sliceMs: number): Promise<number> => {
       const world = new World(2, 20);
       await world.time.advance(1000);
@@ -91,7 +91,7 @@ describe('the admission controller', () => {
     expect(await slicesOf(0.1)).to.be.above(8 * (await slicesOf(2)));
   });
 
-  it('all but stops work while clients wait for something long', async () => {
+  it('nearly stops background work while clients wait for a long task', async () => {
     const world = new World(4, 4);
     const awaited = new Deferred<void>();
     world.clients.cancel();
@@ -106,7 +106,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('keeps nobody waiting once it is stopped', async () => {
+  it('admits background work without pauses after it is stopped', async () => {
     const world = new World(4, 4);
     await world.time.advance(1000);
     world.controller.stop();
@@ -116,7 +116,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('takes what is slow without it for usual', async () => {
+  it('does not throttle when latency was already high without background work', async () => {
     const world = new World(50, 52);
     await world.time.advance(1000);
     void world.work();
@@ -125,7 +125,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('does not take a short trouble for usual', async () => {
+  it('does not raise the baseline after a brief latency spike', async () => {
     const world = new World(1, 6);
     await world.time.advance(10_000);
     world.heldUpMs = 60;
@@ -138,7 +138,7 @@ describe('the admission controller', () => {
   });
 
   for (const everyMs of [5, 70]) {
-    it(`does not blame work for what clients feel without it, one every ${everyMs} ms`, async () => {
+    it(`stops throttling if the slowdown has another cause (a request every ${everyMs} ms)`, async () => {
       const world = new World(2, 2.1, everyMs);
       await world.time.advance(30_000);
       void world.work();
@@ -151,7 +151,7 @@ describe('the admission controller', () => {
     });
   }
 
-  it('does not blame work for what differs from moment to moment', async () => {
+  it('does not attribute random latency jitter to background work', async () => {
     const world = new World(2, 2.1);
     const { random } = world.time;
     const sway = world.time.timers().every(50, () => {
@@ -167,7 +167,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('still pauses where clients have become slower and feel the work as well', async () => {
+  it('still throttles when background work adds latency on top of a raised baseline', async () => {
     const world = new World(2, 20);
     await world.time.advance(10_000);
     void world.work();
@@ -179,7 +179,7 @@ describe('the admission controller', () => {
     world.end();
   });
 
-  it('gives turns in the order in which they were asked for, one in each turn of the loop', async () => {
+  it('admits slices in FIFO order, one per event-loop tick', async () => {
     const world = new World(1, 1);
     const order: number[] = [];
     const turns = [1, 2, 3].map((turn) => world.controller.slice().then(() => order.push(turn)));

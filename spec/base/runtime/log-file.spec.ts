@@ -16,7 +16,7 @@ import { expect } from 'chai';
 import { LogFile } from '../../../lib/base/runtime/log-file.ts';
 import { temporaryDirectory } from '../../support/server-process.ts';
 
-describe('the log file', () => {
+describe('LogFile', () => {
   let directory: string;
   let path: string;
   let linesLost: number;
@@ -34,7 +34,7 @@ describe('the log file', () => {
 
   const text = (): string => readFileSync(path, 'utf8');
 
-  it('is made with its directory, and grows from one process to the next', () => {
+  it('creates the log file and its directory, and appends after a restart', () => {
     log.write('one\n');
     log.close();
     log = new LogFile(path, () => {});
@@ -42,7 +42,7 @@ describe('the log file', () => {
     expect(text()).to.equal('one\ntwo\n');
   });
 
-  it('is opened anew once it was renamed, as logrotate does', () => {
+  it('reopens the log file after it is renamed, as logrotate does', () => {
     log.write('old\n');
     renameSync(path, `${path}.1`);
     log.write('new\n');
@@ -50,20 +50,20 @@ describe('the log file', () => {
     expect(text()).to.equal('new\n');
   });
 
-  it('goes on at its new end once it was emptied in place', () => {
+  it('appends at the new end after the log file is truncated', () => {
     log.write('old\n');
     writeFileSync(path, '');
     log.write('new\n');
     expect(text()).to.equal('new\n');
   });
 
-  it('comes back with its directory', () => {
+  it('recreates the log directory after it is deleted', () => {
     rmSync(directory, { recursive: true });
     log.write('one\n');
     expect(text()).to.equal('one\n');
   });
 
-  it('is written by the name that the operator gave, whatever its bytes', () => {
+  it('supports a file name that is not valid UTF-8', () => {
     log.close();
     log = new LogFile(join(directory, 'caf\udce9.log'), () => {});
     log.write('one\n');
@@ -75,7 +75,7 @@ describe('the log file', () => {
     expect(existsSync(name)).to.equal(true);
   });
 
-  describe('while it cannot be written', () => {
+  describe('while the file is not writable', () => {
     beforeEach(() => {
       log.close();
       rmSync(directory, { recursive: true });
@@ -90,7 +90,7 @@ describe('the log file', () => {
       mkdirSync(directory);
     }
 
-    it('says why, and keeps its lines in their order', () => {
+    it('reports the error and writes the buffered lines in order after recovery', () => {
       log.write('one\n');
       log.write('two\n');
       expect(log.fault).to.have.property('code', 'ENOTDIR');
@@ -101,7 +101,7 @@ describe('the log file', () => {
       expect(linesLost).to.equal(0);
     });
 
-    it('keeps a megabyte, and counts what is lost beyond', () => {
+    it('buffers up to 1 MB and counts the dropped lines', () => {
       const line = `${'x'.repeat(1023)}\n`;
       for (let count = 0; count < 1030; count += 1) log.write(line);
       makeRoom();
@@ -111,7 +111,7 @@ describe('the log file', () => {
     });
   });
 
-  it('may be a named pipe, and waits for its reader without stopping the process', () => {
+  it('buffers lines without blocking until a named pipe has a reader', () => {
     const pipe = join(temporaryDirectory(), 'pipe');
     execFileSync('mkfifo', [pipe]);
     const piped = new LogFile(pipe, () => {});
@@ -126,7 +126,7 @@ describe('the log file', () => {
     piped.close();
   });
 
-  it('takes no harm from a full disk', function () {
+  it('does not throw when the disk is full', function () {
     if (!existsSync('/dev/full')) this.skip();
     const full = new LogFile('/dev/full', () => {});
     full.write('one\n');

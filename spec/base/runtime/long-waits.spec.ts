@@ -6,7 +6,7 @@ import { slotOf } from '../../../lib/model/ring/slots.ts';
 import { Frame } from '../../support/fake-ports.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
-describe('what requests wait for', () => {
+describe('SLOWLOG wait tracking', () => {
   const [slot, another] = [7, 7 + 256];
 
   function waits(): LongWaits {
@@ -19,7 +19,7 @@ describe('what requests wait for', () => {
     return Object.fromEntries(all.during({ sinceMs, untilMs }, slots));
   }
 
-  it('is named for the slots of the request and for its time alone', () => {
+  it('reports only the waits that match the slots and time span of the request', () => {
     const all = waits();
     all.note('disk', slot, 100, 150);
     all.note('disk', another, 100, 190);
@@ -28,7 +28,7 @@ describe('what requests wait for', () => {
     expect(named(all, 150, 200)).to.deep.equal({});
   });
 
-  it('is named for each slot of writes that reached the disk together', async () => {
+  it('attributes the disk wait of a batch to each of its slots', async () => {
     const time = new ManualTime();
     const all = new LongWaits(time);
     all.shortestMs = 1;
@@ -40,14 +40,14 @@ describe('what requests wait for', () => {
     expect(named(all, 0, all.nowMs, [slot + 1])).to.deep.equal({});
   });
 
-  it('is the quorum only from the turn of the request on', () => {
+  it('counts the quorum wait only after the request leaves the queue', () => {
     const all = waits();
     all.note('queue', slot, 100, 140);
     all.note('quorum', slot, 100, 145);
     expect(named(all, 90, 200)).to.deep.equal({ queue: 40, quorum: 5 });
   });
 
-  it('is forgotten where it was short, and of many long ones the oldest', () => {
+  it('ignores short waits and evicts the oldest long ones', () => {
     const all = waits();
     all.note('disk', slot, 0, 0.9);
     expect(named(all, 0, 1000)).to.deep.equal({});
@@ -55,7 +55,7 @@ describe('what requests wait for', () => {
     expect(named(all, 0, 1000)).to.deep.equal({ disk: 64 });
   });
 
-  it('stands in SLOWLOG behind the arguments, so that entries keep their six fields', async () => {
+  it('appends the waits to the arguments, so SLOWLOG entries keep their six fields', async () => {
     const slow: Command = {
       name: 'slow',
       arity: 2,

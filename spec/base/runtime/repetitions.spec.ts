@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { linesPerPeriod, periodMs, Repetitions } from '../../../lib/base/runtime/repetitions.ts';
 
-describe('repeated log lines', () => {
-  it('are written up to a number in a minute, each text for itself', () => {
+describe('LogRateLimiter', () => {
+  it('limits the lines per minute separately for each message', () => {
     const repetitions = new Repetitions();
     repetitions.turn(0);
     const admitted = Array.from({ length: 1000 }, () => repetitions.admit('a'));
@@ -10,7 +10,7 @@ describe('repeated log lines', () => {
     expect(repetitions.admit('b')).to.equal(true);
   });
 
-  it('are counted beyond, and written again in the next minute', () => {
+  it('counts suppressed lines and resumes logging in the next minute', () => {
     const repetitions = new Repetitions();
     repetitions.turn(0);
     for (let count = 0; count < linesPerPeriod + 5; count += 1) repetitions.admit('a');

@@ -12,7 +12,7 @@ async function listening(onConnection: (socket: Socket) => void): Promise<Server
 
 const portOf = (server: Server): number => (server.address() as AddressInfo).port;
 
-/** Sends it all back, in memory of its own, and ends when the other side does. */
+/** Echoes a copy of all received data, and ends the socket when the peer does. */
 function echo(socket: Socket, memories?: Set<ArrayBufferLike>): void {
   socket.on('data', (bytes: Buffer) => {
     memories?.add(bytes.buffer);
@@ -29,7 +29,7 @@ async function received(socket: Socket): Promise<string> {
 }
 
 describe('sockets with shared reads', () => {
-  it('read into one buffer, accepted and connecting ones alike, and lose nothing', async () => {
+  it('shares one read buffer between accepted and outgoing sockets without losing data', async () => {
     const memories = new Set<ArrayBufferLike>();
     const server = await listening((socket) => echo(withSharedReads(socket), memories));
     const text = 'x'.repeat(300_000);
@@ -44,7 +44,7 @@ describe('sockets with shared reads', () => {
     await once(server, 'close');
   });
 
-  it('stand still while they are paused', async () => {
+  it('emits no data while the socket is paused', async () => {
     const accepted = new Promise<Socket>((resolve) => {
       void listening((socket) => resolve(withSharedReads(socket))).then((server) => {
         const client = connect(portOf(server), '127.0.0.1');
@@ -64,7 +64,7 @@ describe('sockets with shared reads', () => {
     socket.destroy();
   });
 
-  it('keep their server open until they are closed', async () => {
+  it('keeps the server open until its sockets are closed', async () => {
     const sockets: Socket[] = [];
     const server = await listening((socket) => sockets.push(withSharedReads(socket)));
     const client = connect(portOf(server), '127.0.0.1');
@@ -80,7 +80,7 @@ describe('sockets with shared reads', () => {
     client.destroy();
   });
 
-  it('read as usual where a connection has no handle that can share', async () => {
+  it('falls back to normal reads if the handle does not support a shared buffer', async () => {
     const server = await listening((socket) => {
       const handle = Reflect.get(socket, '_handle');
       Object.defineProperty(socket, '_handle', { get: () => undefined, configurable: true });

@@ -6,8 +6,8 @@ const turns = async (count: number): Promise<void> => {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
 };
 
-describe('work side by side', () => {
-  it('is done once for each item, begun in order, never more than so many at a time', async () => {
+describe('forEachConcurrently', () => {
+  it('runs each item once, in order, within the concurrency limit', async () => {
     const items = fc.array(fc.nat(20), { maxLength: 30 });
     await fc.assert(
       fc.asyncProperty(items, fc.integer({ min: 1, max: 5 }), async (lengths, count) => {
@@ -28,7 +28,7 @@ describe('work side by side', () => {
     );
   });
 
-  it('ends with the first failure, when all that was begun is over', async () => {
+  it('throws the first error after all started calls have finished', async () => {
     const ended: number[] = [];
     const error = await sideBySide([3, 1, 9, 4, 5], 3, async (length) => {
       await turns(length);

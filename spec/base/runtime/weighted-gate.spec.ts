@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { WeightedGate } from '../../../lib/base/runtime/weighted-gate.ts';
 
-describe('a weighted gate', () => {
+describe('WeightedSemaphore', () => {
   const weightMax = 10;
   const work = fc.record({
     weight: fc.integer({ min: 1, max: 2 * weightMax }),
@@ -10,7 +10,7 @@ describe('a weighted gate', () => {
     fails: fc.boolean(),
   });
 
-  it('begins all work in its order, each only while less than the most is under way', async () => {
+  it('starts tasks in order, and only while the weight in flight is below the limit', async () => {
     const property = fc.asyncProperty(fc.array(work, { maxLength: 30 }), async (works) => {
       const gate = new WeightedGate(weightMax);
       const begun: number[] = [];
