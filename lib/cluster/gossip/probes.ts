@@ -1,16 +1,15 @@
 /**
- * Probes the members one after another, in a shuffled order: directly, and if there is no answer
- * through up to three helpers, so that a broken link alone makes no suspect (SWIM: Das, Gupta,
- * Motivala 2002). Members that are down are probed too, for ever, because a healed split would not
- * be noticed otherwise.
+ * The SWIM failure detector (Das, Gupta, Motivala 2002). Probes members in shuffled round-robin
+ * order, first directly and then through up to three relays, so that one broken link does not make
+ * a member suspect. Members that are down are probed indefinitely, to detect when a network
+ * partition heals.
  *
- *   direct: 400 ms --silent--> 3 relays: 600 ms, each with 400 ms of its own --nobody--> silent
+ *   direct probe (400 ms) --no reply--> 3 relays (600 ms, 400 ms per probe) --no ack--> failed
  *
- * Helpers answer also when they fail to reach the member. A helper that does not answer at all
- * makes this node doubt its own health, and so does a timer that runs late: such a probe proves
- * nothing.
+ * A relay replies even if it cannot reach the target. A relay that does not reply worsens this
+ * node's local health score. So does a late timer, which also invalidates the probe.
  *
- *   relay  the id (20) -> u8 1 it answered, 0 it did not
+ *   relay request: target id (20) -> u8 1 if the target replied, otherwise 0
  */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
@@ -25,21 +24,20 @@ export interface ProbesOptions {
   readonly self: PeerId;
   readonly periodMs: number;
   isMember(peer: PeerId): boolean;
-  /** The body of a probe to this peer. */
+  /** Builds the body of a probe for this peer. */
   news(peer: PeerId): Buffer;
-  /** Takes the peer's answer; must not throw. */
+  /** Handles the peer's reply. Must not throw. */
   hear(peer: PeerId, answer: Buffer): void;
-  /** Neither this node nor a helper got an answer. */
+  /** Called when both the direct and the indirect probes have failed. */
   silent(peer: PeerId): void;
 }
 
-/** How long a probe waits for its answer. */
 const answerMs = 400;
 const relayMs = 600;
-/** From the first probe to the verdict. */
+/** Total time allowed for a direct probe and the indirect probes that follow it. */
 export const verdictMs = answerMs + relayMs;
 const helpersMax = 3;
-/** How many random tries are made for each member that is wanted. */
+/** Number of random draws allowed per member to be picked. */
 const triesPerPick = 4;
 
 export class Probes {
@@ -49,7 +47,7 @@ export class Probes {
   readonly #awareness: Awareness;
   readonly #options: ProbesOptions;
   readonly #underWay = new Set<PeerId>();
-  /** The members still to probe in this round; the next one is last. */
+  /** Members still to be probed in this round, taken from the end. */
   #turns: PeerId[] = [];
   #timer: Timer | undefined;
   #tickedAtMs = 0;
@@ -78,7 +76,7 @@ export class Probes {
     this.#timer?.cancel();
   }
 
-  /** Up to `count` random members that are up and linked. */
+  /** Picks up to `count` random members that are live and connected. */
   pick(count: number, besides?: PeerId): readonly PeerId[] {
     const { ids } = this.#table;
     const picked = new Set<PeerId>();
@@ -88,12 +86,12 @@ export class Probes {
     for (let tries = count * triesPerPick; tries > 0 && picked.size < count; tries -= 1) {
       consider(ids[this.#system.random.below(ids.length)]);
     }
-    // If random tries found none, take the first that will do.
+    // If the random draws found nobody, use the first eligible member.
     for (let at = 0; picked.size === 0 && at < ids.length; at += 1) consider(ids[at]);
     return [...picked];
   }
 
-  /** Probes this member now, out of turn. */
+  /** Probes the member now, unless a probe of it is already in flight. */
   probe(peer: PeerId): void {
     if (this.#underWay.has(peer) || peer === this.#options.self) return;
     this.#underWay.add(peer);
@@ -121,7 +119,7 @@ export class Probes {
     if (chosen !== undefined && this.#table.get(chosen)?.state === 'down') this.probe(chosen);
   }
 
-  /** The next member to probe. Each round has a new random order. */
+  /** Returns the next member to probe. The order is reshuffled for each round. */
   #nextTurn(): PeerId | undefined {
     for (let tries = this.#table.ids.length; tries > 0; tries -= 1) {
       if (this.#turns.length === 0) this.#shuffle();
@@ -140,7 +138,7 @@ export class Probes {
     this.#turns = turns;
   }
 
-  /** Settles with any answer of the peer; fails if there is none. */
+  /** Resolves on any reply from the peer, even an error reply. Rejects if none arrives. */
   #ask(peer: PeerId, timeoutMs: number): Deferred<void> {
     const { news, hear } = this.#options;
     const outcome = new Deferred<void>();

@@ -1,9 +1,10 @@
 /**
- * Rumours still to be spread. Each is told a number of times, those told least often first, and of
- * these the newest. A newer rumour of the same member replaces the older one.
+ * The queue of rumours to gossip. Each is transmitted a limited number of times. The least
+ * transmitted go first, and the newest among those. A new rumour about a member replaces the
+ * previous one.
  *
- * Invariant: the level of a rumour is how often it was told. Outdated rumours stay in their level
- * and are dropped when their turn comes.
+ * Invariant: a rumour's level is its transmission count. Replaced rumours stay in their level and
+ * are dropped lazily.
  */
 import type { PeerId } from '../transport/transport.ts';
 
@@ -12,14 +13,17 @@ interface Rumour {
   readonly bytes: Buffer;
 }
 
-/** 4 * ceil(log10(n + 1)): after so many tellings all members have almost certainly heard it. */
+/**
+ * Returns 4 * ceil(log10(n + 1)), the number of transmissions after which a rumour has almost
+ * certainly reached all n members.
+ */
 export function tellingsFor(membersCount: number): number {
   return 4 * Math.ceil(Math.log10(membersCount + 1));
 }
 
 export class Rumours {
   readonly #current = new Map<PeerId, Rumour>();
-  /** Rumours by how often they were told; the newest at the end of each level. */
+  /** Rumours indexed by transmission count, with the newest last in each level. */
   readonly #levels: Rumour[][] = [];
 
   get count(): number {
@@ -32,7 +36,10 @@ export class Rumours {
     this.#level(0).push(rumour);
   }
 
-  /** Takes rumours to tell now, up to `bytesMax` but at least one, and counts them as told. */
+  /**
+   * Returns the next rumours to send and increments their transmission counts. The first rumour may
+   * exceed the byte limit.
+   */
   take(bytesMax: number, tellings: number): Buffer[] {
     const told: { readonly rumour: Rumour; readonly times: number }[] = [];
     let bytes = 0;
@@ -50,7 +57,7 @@ export class Rumours {
     return told.map(({ rumour }) => rumour.bytes);
   }
 
-  /** The lowest level with a rumour, or -1. Drops outdated rumours on the way. */
+  /** Returns the lowest non-empty level, or -1. Drops any replaced rumours that it encounters. */
   #firstLevel(): number {
     for (const [index, level] of this.#levels.entries()) {
       for (let last = level.at(-1); last !== undefined; last = level.at(-1)) {

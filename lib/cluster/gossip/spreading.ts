@@ -1,6 +1,7 @@
 /**
- * Spreads changed entries: to three members at the end of the turn, to three more every 200 ms, and
- * with every other gossip message, until each was told often enough. At rest no timer runs.
+ * Disseminates changed member entries until each reaches its retransmit limit. They are sent to
+ * three peers at the end of the tick and to three more every 200 ms, and are piggybacked on all
+ * other gossip messages. No timer runs while the queue is empty.
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -8,15 +9,15 @@ import { Rumours, tellingsFor } from './rumours-core.ts';
 
 export interface SpreadingOptions {
   membersCount(): number;
-  /** Random members that are up. */
+  /** Picks random live members. */
   pick(count: number): readonly PeerId[];
-  /** Sends the peer a message with what `take` returns. */
+  /** Sends the peer a message containing the rumours from `take`. */
   send(peer: PeerId, timeoutMs: number): void;
 }
 
 const periodMs = 200;
 const peersCount = 3;
-/** The most bytes of rumours in one message; the rest waits for the next. */
+/** Maximum size of the rumours in one message. The rest wait for the next message. */
 const bytesMax = 8192;
 
 export class Spreading {
@@ -41,7 +42,6 @@ export class Spreading {
     this.#timer?.cancel();
   }
 
-  /** Whether rumours are still being spread. */
   get isHot(): boolean {
     return this.#rumours.count > 0;
   }
@@ -53,7 +53,7 @@ export class Spreading {
     this.#system.timers.soon(() => this.#round());
   }
 
-  /** The rumours for a message that is sent now. */
+  /** Returns the rumours to include in an outgoing message. */
   take(): readonly Buffer[] {
     if (!this.isHot) return [];
     return this.#rumours.take(bytesMax, tellingsFor(this.#options.membersCount()));

@@ -1,7 +1,7 @@
 /**
- * The suspicions at this node: the accusers of each suspect, and until when it may refute. If it
- * does not, it is down. A deadline that passed while this process stood still is set anew, because
- * the answer may be unread in a socket.
+ * Tracks the accusers and the deadline of each suspected member. A member that does not refute in
+ * time is marked down. If the deadline passes during a local process pause, the timer restarts,
+ * because the refutation may be waiting unread in a socket.
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -12,7 +12,7 @@ export interface SuspicionsOptions {
   readonly periodMs: number;
   /** The number of members that are not down. */
   presentCount(): number;
-  /** The member has not refuted in time. */
+  /** Called when a suspected member has not refuted in time. */
   expired(id: PeerId): void;
 }
 
@@ -43,7 +43,7 @@ export class Suspicions {
     return this.#byId.get(id)?.accusers ?? none;
   }
 
-  /** Adds accusers; true if one of them is new and counts. */
+  /** Adds accusers, up to the limit, and updates the deadline. Returns true if any were added. */
   accuse(id: PeerId, incarnation: number, accusers: readonly PeerId[]): boolean {
     const suspicion = this.#of(id, incarnation);
     const before = suspicion.accusers.length;

@@ -1,20 +1,19 @@
 /**
- * What a member can do beyond the first release, so that a ring is upgraded node by node while it
- * serves. Every ping ends with what its sender can do. Nodes of the first release end their pings
- * before that, and so announce nothing.
+ * Feature negotiation for rolling upgrades. Every ping advertises the features that its sender
+ * supports beyond release 5394cea. Pings from that release lack the field and so advertise none.
  *
- * A feature that other members must understand (a message, a stored form, a rule that all follow):
+ * To add a feature that other members must understand (a message, storage format or protocol rule):
  *
- *   1. Append its name to `capabilities` in the commit that makes it work.
- *   2. Ask before the first effect on others. `ring.allCan('units')` says whether all members can;
- *      `ring.requireAll('units', 'EVAL')` throws what a client is told otherwise:
- *      `-ERR EVAL has to wait until all members run this version; n2 does not`.
+ *   1. Append its name to `capabilityNames` in the commit that implements it.
+ *   2. Check for it before affecting other nodes. `ring.allCan('units')` is true if all members
+ *      support it. Otherwise `ring.requireAll('units', 'EVAL')` throws a client error that names a
+ *      member that needs upgrading.
  *
- * `ring` is the `RingView`; commands have the same two questions in `ClusterPort.members`.
+ * `ring` is the `RingView`. Commands have the same two methods on `ClusterPort.members`.
  *
- * A member that is away counts by what it said last. For one that this process has never heard, the
- * disk remembers what all members could do together, and so do the others: a node that has just
- * joined has heard nothing of a member that is gone by then.
+ * A member that is down keeps the capabilities it last advertised. A member that this process has
+ * never heard from is assumed to have the set common to all members. That set is persisted and also
+ * sent in pings, because a newly joined node knows nothing about a member that is already down.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -25,7 +24,7 @@ import { sealMeta } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { damaged, readRow } from '../membership/kept-rows.ts';
 
-/** A name's place is its bit in a ping: append only, up to 31 names. */
+/** Each name's index is its bit in a ping. Append only, up to 31 names. */
 const capabilities = [
   'take-over',
   'units',
@@ -60,17 +59,17 @@ export function includes(abilities: Abilities, capability: Capability): boolean 
 }
 
 export interface MemberAbilitiesOptions {
-  /** What all members could do together when that was known last. */
+  /** The last known set of capabilities common to all members. */
   readonly common: Abilities;
-  /** What the disk has of that, if it is something else. */
+  /** The set stored on disk, if it differs from `common`. */
   readonly remembered?: Abilities;
-  /** The members that count, except this node. */
+  /** Returns the other members whose capabilities must be considered. */
   readonly others: () => readonly number[];
-  /** Keeps a new `common` for the next start. */
+  /** Persists a new common set for the next start. */
   readonly remember: (common: Abilities) => void;
 }
 
-/** What each member has announced. */
+/** Tracks the capabilities that each member has advertised. */
 export class MemberAbilities {
   readonly #options: MemberAbilitiesOptions;
   readonly #announced = new Map<number, Abilities>();
@@ -83,7 +82,7 @@ export class MemberAbilities {
     this.#remembered = options.remembered ?? options.common;
   }
 
-  /** What all members can do together, as far as this node knows. */
+  /** The capabilities that all members support, as far as this node knows. */
   get common(): Abilities {
     return this.#common;
   }
@@ -92,9 +91,10 @@ export class MemberAbilities {
     return this.#announced.get(member) ?? this.#common;
   }
 
-  /** `common`: what the member knows of all. */
+  /** Records a member's capabilities. `common` is that member's view of the ring-wide set. */
   hear(member: number, abilities: Abilities, common: Abilities): void {
-    // Else a member may count that is given up since.
+    // While the common set is incomplete, always recompute it: the member that limited it may have
+    // been removed.
     const isComplete = this.#common === ownAbilities;
     if (isComplete && this.#announced.get(member) === abilities) return;
     this.#announced.set(member, abilities);
@@ -113,10 +113,13 @@ export class MemberAbilities {
 
 const rowName = 'capabilities';
 
-/** What is not there or cannot be read counts as nothing: members will announce it again. */
+/**
+ * Loads the stored common set. A missing or corrupt row yields the empty set, which is safe because
+ * members advertise their capabilities again.
+ */
 export async function readCommon(store: Store): Promise<Abilities> {
   const found = await readRow(store, metaKey(rowName), (bytes) =>
-    new ByteReader('a set of capabilities', bytes).varint(),
+    new ByteReader('a capability set', bytes).varint(),
   );
   return found === undefined || found === damaged ? 0 : found;
 }

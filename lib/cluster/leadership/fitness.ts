@@ -1,20 +1,20 @@
 /**
- * Whether this node should coordinate, or leave its keys to the others because they would decide
- * sooner: it lacks processor time (`starvation.ts`), is far from all of them (`remoteness.ts`), or
- * still reads what it needs after its start (`catch-up.ts`).
+ * Decides whether this node should step down because other owners would coordinate its keys faster.
+ * That is the case if it is starved of CPU (`StarvationDetector`), has high latency to all peers
+ * (`remoteness.ts`) or is still loading data after startup (`catch-up.ts`).
  *
- * One member at a time is relieved: where all of them are slow, the others would soon have the work
- * of all. Chance decides which one is the first to ask for it.
+ * Only one member steps down at a time. Otherwise, if all were slow, the remaining members would
+ * soon carry the entire load. A random delay determines which goes first.
  */
 import type { System } from '../../base/runtime/ports.ts';
 
 export interface FitnessPorts {
   readonly system: Pick<System, 'clock' | 'random'>;
-  /** Whether another member would decide sooner, because this one is far away. */
+  /** True if this node's network latency makes another member a faster coordinator. */
   isRemote(): boolean;
-  /** Whether decisions here would wait for what this node reads after its start. */
+  /** True if writes would have to wait for data that this node is still loading after startup. */
   isBehind(): boolean;
-  /** Whether all others coordinate, and can do so in its stead. */
+  /** True if all other members are coordinating and can take over this node's keys. */
   isSpare(): boolean;
   countOthers(): number;
 }
@@ -22,9 +22,9 @@ export interface FitnessPorts {
 export class Fitness {
   readonly #ports: FitnessPorts;
   readonly #starvation: Starvation;
-  /** It has not coordinated since its start, because it is behind. */
+  /** True if the node has not coordinated since startup because it is still catching up. */
   #catchesUp = false;
-  /** While it is slow: the looks until the others coordinate in its stead. 0: they do. */
+  /** Number of checks left before this slow node steps down. Undefined if it is not going to. */
   #looksLeft: number | undefined;
 
   constructor(ports: FitnessPorts) {
@@ -37,14 +37,17 @@ export class Fitness {
     return this.#looksLeft === 0;
   }
 
-  /** Call it at the start. True: the others go on coordinating until this node has caught up. */
+  /**
+   * Call once at startup. Returns true if other members should keep coordinating until this node
+   * catches up.
+   */
   begin(): boolean {
     this.#catchesUp = this.#ports.isBehind() && this.#ports.isSpare();
     if (this.#catchesUp) this.#looksLeft = 0;
     return this.#catchesUp;
   }
 
-  /** To be called all the time. */
+  /** Re-evaluates whether to step down. Call it periodically. */
   look(): void {
     const { clock, random } = this.#ports.system;
     const isRemote = this.#ports.isRemote();
@@ -58,21 +61,23 @@ export class Fitness {
   }
 }
 
-/** Shorter delays come with every busy machine, to all nodes alike. */
+/** Shorter stalls are ignored, because they affect every node on a busy machine. */
 const standstillMsMin = 200;
-/** A single standstill counts as no more than this. */
+/** Caps the weight of a single stall in the moving average. */
 const standstillMsMax = 500;
-/** What was so long ago counts a third. */
+/**
+ * Time constant of the moving average: a sample this old has about a third of its original weight.
+ */
 const memoryMs = 1000;
-/** The part of its time that a process stands still: it begins to starve, it has recovered. */
+/** Fractions of time spent stalled at which starvation begins and ends. */
 const starvedShare = 0.5;
 const recoveredShare = 0.25;
 
 /**
- * Whether this process gets too little processor time to coordinate: it stands still again and
- * again, each time too shortly for others to take it for down, and each write of its keys waits for
- * several such times. A single standstill is no starvation, and neither is a long turn of its own:
- * the next coordinator would have that one as well.
+ * Detects when this process gets too little CPU time to coordinate. A starved process stalls
+ * repeatedly, too briefly to be marked down, and each write waits through several stalls. A single
+ * stall does not count. Neither does a long CPU-bound tick, because another coordinator would have
+ * to do the same work.
  */
 class Starvation {
   #lookedAtMs: number;
@@ -80,7 +85,7 @@ class Starvation {
   #share = 0;
   #lasts = false;
 
-  /** By the monotonic clock; `usedMs`: the processor time of the process until then. */
+  /** `nowMs` is monotonic time, and `cpuMs` is the CPU time that the process has used so far. */
   constructor(nowMs: number, usedMs: number) {
     this.#lookedAtMs = nowMs;
     this.#usedMs = usedMs;
@@ -90,7 +95,7 @@ class Starvation {
     return this.#lasts;
   }
 
-  /** To be called all the time, much more often than a standstill takes. */
+  /** Takes a sample. Call it at intervals much shorter than a stall. */
   look(nowMs: number, usedMs: number): void {
     const passedMs = nowMs - this.#lookedAtMs;
     const stoodMs = passedMs - (usedMs - this.#usedMs);

@@ -1,6 +1,7 @@
 /**
- * How this node gives way to a member that takes over (`succession.ts`): it sends that one its
- * writes from then on, and says so once those are over that it had begun before.
+ * Yields leadership to a member that is acquiring it (see `succession.ts`). This node starts
+ * forwarding writes to that member, and acknowledges once the writes it had already started have
+ * finished.
  */
 import { RedisError } from '../../base/errors.ts';
 import type { Later } from '../../base/later.ts';
@@ -9,37 +10,40 @@ import type { PeerId } from '../transport/transport.ts';
 import { firstTerm, type MemberTerm, type Term, type Terms } from './terms.ts';
 import type { UnderWay } from './under-way.ts';
 
-/** Together with other waits a part of the 9 s that a clean stop may take. */
+/** Maximum wait for in-flight writes. It counts toward the 9 s allowed for a clean shutdown. */
 export const finishMs = 2500;
 
 export interface GivingWayPorts {
   readonly system: System;
   readonly terms: Terms;
   readonly self: PeerId;
-  /** Operations that this node has begun, for its clients and for peers. */
+  /** In-flight operations that this node started for clients or peers. */
   readonly underWay: UnderWay;
-  /** Whether this node sends anything to a member. */
+  /** True if this node considers the member up and routes requests to it. */
   isThere(id: PeerId): boolean;
-  /** Whether a member is of the first release, and takes over without a question. */
+  /** True if the member runs release 5394cea, which starts coordinating without a handshake. */
   isOlder(id: PeerId): boolean;
-  /** Settles when `isThere` may have changed. */
+  /** Resolves when the result of `isUp` may have changed. */
   nextChange(): PromiseLike<void>;
-  /** Whether the member decides on the slot only in the stead of another; left out: this node. */
+  /**
+   * True if `member` coordinates the slot only as a substitute for `forId`, which defaults to this
+   * node.
+   */
   standsIn(member: number, slot: number, forId?: PeerId): boolean;
-  /** undefined: it is no member. */
+  /** Returns the member number of a node, or undefined for a non-member. */
   numberOf(id: PeerId): number | undefined;
 }
 
 export class GivingWay {
   readonly #ports: GivingWayPorts;
-  /** Members that have asked for it, and go first if this node takes over too. */
+  /** Members that have requested leadership and have priority if this node is acquiring it too. */
   readonly #preferred = new Set<PeerId>();
 
   constructor(ports: GivingWayPorts) {
     this.#ports = ports;
   }
 
-  /** Notes the term that a member tells. */
+  /** Records the term that a member announced. Throws if the sender is not a member. */
   enter(id: PeerId, term: Term): MemberTerm {
     const { numberOf, terms } = this.#ports;
     const known = terms.raise(numberOf(id) ?? -1, term);
@@ -48,8 +52,9 @@ export class GivingWay {
   }
 
   /**
-   * Settles once this node sends its writes to the member, and none is under way in its stead.
-   * Asked again it waits for no more: what it has sent to the member meanwhile waits for that one.
+   * Resolves once this node routes writes to the member and has none in flight at a substitute
+   * coordinator. A repeated request reuses the first wait, because writes forwarded since then are
+   * themselves waiting for the member.
    */
   async to(id: PeerId, term: Term): Promise<void> {
     const known = this.enter(id, term);
@@ -59,9 +64,9 @@ export class GivingWay {
   }
 
   /**
-   * Whether a member with a lower id may wait for writes of these slots, which this node keeps in
-   * its stead (`take-over.ts`). True once for each of its attempts: it may have taken over long
-   * ago, and be out of the reach of their senders.
+   * True if a member with a lower ID may be waiting for writes on these slots that this node has
+   * queued as its substitute (see `take-over.ts`). Returns true only once per acquisition attempt,
+   * because the member may have finished long ago and merely be unreachable from the senders.
    */
   yieldsOn(slots: readonly number[]): boolean {
     const { isThere, numberOf, self, standsIn, terms } = this.#ports;
@@ -76,8 +81,8 @@ export class GivingWay {
   }
 
   /**
-   * A member of the first release decides on its keys as soon as it sees the others: this settles
-   * once this node sends them there, and decides on none of them any more.
+   * Yields to a member of release 5394cea, which coordinates its keys as soon as it sees its peers.
+   * Resolves once this node forwards those keys to it and has stopped coordinating them.
    */
   welcome(id: PeerId): Later<void> {
     const { isOlder, system } = this.#ports;
@@ -88,8 +93,9 @@ export class GivingWay {
   }
 
   /**
-   * A write that was forwarded to the member itself, or to one that does not stand in for it, is
-   * not waited for: a node that takes over keeps it until this one has given way.
+   * Waits for in-flight writes, except those forwarded to the member itself or to a node that is
+   * not its substitute. Waiting for those could deadlock: a node that is acquiring leadership
+   * queues them until this node has yielded.
    */
   async #turnTo(id: PeerId): Promise<void> {
     const { isThere, nextChange, standsIn, system, underWay } = this.#ports;

@@ -6,27 +6,33 @@ const lookMs = 10;
 
 export interface HoldBackPorts {
   readonly system: Pick<System, 'clock' | 'timers'>;
-  /** undefined: no owner acts. */
+  /** Returns the slot's coordinator, or undefined if no owner is coordinating. */
   coordinatorOf(slot: number): number | undefined;
-  /** The version that requests go by; coordinators refuse older ones. */
+  /** The layout version used for routing. Coordinators reject older versions. */
   layout(): number;
-  /** See `vacancy.ts`. */
+  /** True if the slot is expected to have a coordinator again shortly (see `vacancy.ts`). */
   isFilledSoon(slot: number): boolean;
-  /** This node takes over or hands over, after which writes may go elsewhere. */
+  /** True while this node is acquiring leadership or stepping down, which may change routing. */
   isChanging(): boolean;
-  /** It hands over after a standstill. Members may refuse as old what it sends until then. */
+  /**
+   * True while this node steps down after a process pause. Until then, peers may reject its
+   * requests as stale.
+   */
   isWaking(): boolean;
-  /** `request-timeout-ms`. */
+  /** The value of `request-timeout-ms`. */
   timeoutMs(): number;
 }
 
-/** The place of a request in the order, which it keeps however often it is sent. */
+/** A request's position in arrival order, which it keeps across retries. */
 export interface Ticket {
   readonly number: number;
   readonly slots: readonly number[];
-  /** When it came, by the monotonic clock. */
+  /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
-  /** A batch borrows its keys where it runs, so a take-over of this node need not delay it. */
+  /**
+   * A batch leases its keys on the node that runs it, so it need not wait while this node acquires
+   * leadership.
+   */
   readonly kind: 'write' | 'batch';
 }
 
@@ -45,7 +51,7 @@ export class HoldBack {
   readonly #ports: HoldBackPorts;
   readonly #unanswered = new Map<number, Unanswered>();
   #waiting: Waiting[] = [];
-  /** The number of the earliest request that waits, by slot. */
+  /** The lowest waiting ticket number for each slot. */
   readonly #earliest = new Map<number, number>();
   #tickets = 0;
 
@@ -59,7 +65,7 @@ export class HoldBack {
     return { number: this.#tickets, slots, sinceMs, kind };
   }
 
-  /** Whether it may be sent in this turn. */
+  /** True if the request may be sent now without overtaking earlier requests on its slots. */
   admits({ number, slots, kind }: Ticket): boolean {
     for (const slot of slots) {
       if ((this.#earliest.get(slot) ?? number) < number) return false;
@@ -70,11 +76,12 @@ export class HoldBack {
       if (unanswered.coordinator !== coordinator) return false;
       if (unanswered.layout !== this.#ports.layout()) return false;
     }
-    // Last, because asking for a coordinator may notice a standstill, which begins a change.
+    // Checked last, because looking up a coordinator may detect a process pause and trigger a
+    // step-down.
     return !(kind === 'write' ? this.#ports.isChanging() : this.#ports.isWaking());
   }
 
-  /** Counts a request that is sent in this turn, until it is answered. */
+  /** Counts a request sent in this tick as in flight until its reply arrives. */
   watch({ slots }: Ticket, answer: Later<unknown>): void {
     if (!isLater(answer)) return;
     for (const slot of slots) this.#count(slot, 1);
@@ -84,7 +91,10 @@ export class HoldBack {
     tell(answer, { onValue: end, onError: end });
   }
 
-  /** Settles when it may be sent, in that very turn; fails when its time is over. */
+  /**
+   * Queues the request. Resolves in the tick in which it may be sent, or rejects with
+   * `NotCoordinator` on timeout.
+   */
   turnOf(ticket: Ticket): Deferred<void> {
     if (this.#waiting.length === 0) this.#lookSoon();
     const waiting = { ticket, turn: new Deferred<void>() };
@@ -132,7 +142,10 @@ export class HoldBack {
     }
   }
 
-  /** What is unanswered may still be refused, and have come earlier. */
+  /**
+   * Requires the slots to have nothing in flight, because an earlier request may still be rejected
+   * and need resending first.
+   */
   #isDue(ticket: Ticket): boolean {
     return !ticket.slots.some((slot) => this.#unanswered.has(slot)) && this.admits(ticket);
   }

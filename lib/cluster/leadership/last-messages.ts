@@ -1,9 +1,11 @@
 /**
- * What a process sent just before it died arrives some milliseconds later, at each member for
- * itself. A decision without it would undo half of a unit of work: of two keys, the one that is
- * decided on, and not the other. So when a link to a member is lost, decisions wait until nothing
- * more can come from it, neither here nor at the members that are there. One that is there itself
- * has a new link at once, which ends the wait.
+ * Delays writes until a failed peer's last messages have arrived. Messages sent just before a crash
+ * reach each member a few milliseconds later, at different times. A write executed without them
+ * could undo half of a transaction, by overwriting one of its keys but not the other.
+ *
+ * So when a link is lost, writes wait until no more messages from that peer can arrive at this node
+ * or any live member. If the peer is actually alive, it reconnects immediately, which ends the
+ * wait.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { Deferred, type Later, nothing } from '../../base/later.ts';
@@ -12,29 +14,32 @@ import { nodeIdBytes } from '../membership/identity.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { successionKinds } from './peer-kinds.ts';
 
-/** A machine that has died closes no links. */
+/** Bounds the wait, because a crashed machine does not close its connections. */
 const waitMsMax = 50;
-/** Time counts in steps: while this process stands still, nothing arrives. */
+/**
+ * The wait is counted in steps so that a process pause, during which nothing is received, does not
+ * use it up.
+ */
 const stepMs = 10;
-/** For so long after the loss of a member, its last messages may be held by one member alone. */
+/** For this long after a member fails, its last writes may exist on only one other member. */
 const recentMs = 10_000;
 
 export interface LastMessagesPorts {
   readonly system: System;
   readonly transport: Transport;
-  /** Members that are there. */
+  /** Returns the other members that are up. */
   others(): readonly PeerId[];
 }
 
 interface Loss {
   readonly sinceMs: number;
-  /** Settles once nothing more can come from the member. */
+  /** Resolves once no more messages can arrive from the member. */
   readonly isOver: Deferred<void>;
 }
 
 export class LastMessages {
   readonly #ports: LastMessagesPorts;
-  /** Members that were lost lately. */
+  /** Recently disconnected members. */
   readonly #losses = new Map<PeerId, Loss>();
 
   constructor(ports: LastMessagesPorts) {
@@ -50,14 +55,14 @@ export class LastMessages {
     });
     transport.handle(successionKinds.lost, async ({ body }) => {
       const id = body.toString('hex', 0, nodeIdBytes);
-      // The sender may ask this node next to decide in the stead of the one that is gone.
+      // The sender may next ask this node to coordinate in place of the failed member.
       if (!this.#losses.has(id)) this.#begin(id);
       await this.#allArrived(id);
       return emptyBytes;
     });
   }
 
-  /** Whether a member was lost lately. */
+  /** True if a member disconnected within the last `recentMs`. */
   get areRecent(): boolean {
     if (this.#losses.size === 0) return false;
     const nowMs = this.#ports.system.clock.monotonicMs();
@@ -67,7 +72,7 @@ export class LastMessages {
     return this.#losses.size > 0;
   }
 
-  /** Settles once the last messages of all members that are gone have arrived everywhere. */
+  /** Resolves once the last messages of all disconnected members have arrived on every node. */
   get arrived(): Later<void> {
     if (this.#losses.size === 0) return undefined;
     const open = [...this.#losses.values()].filter(({ isOver }) => isOver.pending);
@@ -89,7 +94,7 @@ export class LastMessages {
     Promise.all([this.#allArrived(id), ...everywhere]).then(end, end);
   }
 
-  /** Settles once nothing more can come from the member to this node. */
+  /** Resolves once no more messages from the member can arrive at this node. */
   #allArrived(id: PeerId): Later<void> {
     const { system, transport } = this.#ports;
     const hasArrived = transport.hungUp(id);

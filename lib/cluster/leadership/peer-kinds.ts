@@ -1,11 +1,20 @@
-/** Message kinds of succession: part of the numbers of coordinators (common/peer-kinds.ts). */
+/**
+ * Leadership message types. They share a number range with the coordinator's
+ * (common/peer-kinds.ts).
+ */
 export const successionKinds = {
-  /** The sender coordinates from now on; the answer says that nothing is under way in its stead. */
+  /**
+   * The sender is acquiring leadership. The reply confirms that no writes are in flight at a
+   * substitute coordinator.
+   */
   takeOver: 24,
-  /** The sender does not coordinate any more. */
+  /** The sender has stepped down as coordinator. */
   handOver: 25,
-  /** The sender is about to end; the answer says that nothing waits for an answer of it. */
+  /** The sender is shutting down. The reply confirms that no requests to it are outstanding. */
   farewell: 28,
-  /** The sender has lost a member; the answer says that nothing more can come from that one. */
+  /**
+   * The sender lost its link to a member. The reply confirms that the receiver has drained that
+   * member's messages.
+   */
   lost: 29,
 } as const;

@@ -1,23 +1,27 @@
 /**
- * What every ping and its answer carry, both ways (cluster/membership/peer-health.ts sends them): the nonce
- * of this start, for members that will vouch for a clean stop (rule: actor lifetime); the wall
- * clock, so that operators see an offset; how far the node is with the layouts
- * (cluster/membership/topology.ts), and its disk with its batches (cluster/membership/disk-memory.ts); the flush
- * stamps, so that a node that missed a flush hears of it; and what the node can do
- * (capabilities.ts).
+ * Encodes and applies the payload of pings and their replies, which
+ * cluster/membership/peer-health.ts sends. The payload includes:
+ *
+ * - the boot nonce, so that peers can later confirm a clean shutdown (rule: actor lifetime)
+ * - the wall clock, so that operators can see clock skew
+ * - layout change progress (cluster/membership/topology.ts)
+ * - storage batch numbers (cluster/membership/disk-memory.ts)
+ * - flush timestamps, so that a node learns of any flush it missed
+ * - the sender's capabilities (capabilities.ts)
  *
  *   u8 version 3 | boot nonce u48 | wall clock u48 (ms) | varints adopted, complete, reading,
- *   oldest | batch opened with u48 | batch synced u48 | varint n | n times flush stamp (7) |
- *   varint abilities | varint term (terms.ts) | time of the ring u48 (ms) | varint 1 + round trip
- *   to the nearest member in ms, or 0 (remoteness.ts) | varint abilities that all members have |
- *   u8 1 if it may lack records that it has held (common/damage.ts) | u8 1 if this process has
- *   emptied its disk (replication/handoff/refill.ts) | u8 1 if its disk is full (full-disks.ts) |
- *   client endpoint (model/ring/client-endpoint.ts)
+ *   oldest | batch at open u48 | batch synced u48 | varint n | n times flush timestamp (7) |
+ *   varint capabilities | varint term (terms.ts) | ring time u48 (ms) |
+ *   varint 1 + round trip to the nearest member in ms, or 0 (remoteness.ts) |
+ *   varint capabilities common to all members |
+ *   u8 1 if the sender may have lost records (common/damage.ts) |
+ *   u8 1 if this process has wiped its disk (replication/handoff/refill.ts) |
+ *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts)
  *
- * There is one flush stamp per database, so n is also the sender's number of databases.
+ * There is one flush timestamp per database, so n is also the sender's number of databases.
  *
- * Nodes of the first release send nothing behind the flush stamps and ignore what is there, so this
- * is where a ping grows.
+ * Release 5394cea neither sends nor reads anything after the flush timestamps, so add new fields at
+ * the end.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -37,31 +41,31 @@ export interface PingsOptions {
   readonly databases: { readonly current: number; raiseTo(count: number): void };
   /** This node's encoded client endpoint. */
   endpoint(): Buffer;
-  /** How far this node is with the layouts. */
+  /** This node's progress through layout changes. */
   trackers(): Trackers;
   disk(): Omit<DiskState, 'nonce'> & Pick<Said, 'isEmptied'>;
-  /** Told of what is in every ping of a member. */
+  /** Receives the disk state and layout progress from each ping. */
   heard(member: number, said: Said): void;
-  /** Whether this node coordinates. */
+  /** This node's leadership term, which is odd while it coordinates. */
   term(): Term;
-  /** The round trip to the nearest member; undefined: not known. */
+  /** Round-trip time to the nearest member, or undefined if unknown. */
   nearestMs(): number | undefined;
-  /** What all members can do, as far as this node knows. */
+  /** The capabilities that all members support, as far as this node knows. */
   common(): Abilities;
-  /** Whether this node may lack records that it has held. */
+  /** True if this node may have lost records. */
   isDamaged(): boolean;
   isDiskFull?(): boolean;
-  /** Told what each ping of a member says of its process. */
+  /** Receives the capabilities, term and health flags from each ping. */
   announced(member: number, said: Announced): void;
 }
 
 export interface Announced {
-  /** Drawn at the start of the process. */
+  /** A random number chosen when the process starts. */
   readonly nonce: number;
   readonly abilities: Abilities;
   readonly isDiskFull?: true;
   readonly term: Term;
-  /** See `PingsOptions`. */
+  /** Round-trip time from the sender to its nearest member, if known. */
   readonly nearestMs: number | undefined;
   readonly common: Abilities;
   readonly isDamaged: boolean;
@@ -123,7 +127,7 @@ export class Pings {
 
   hear(member: number, body: Buffer, sentAfterMs: number): void {
     const reader = new ByteReader('a ping', body);
-    if (reader.byte() !== version) throw reader.error('has a version that this node does not know');
+    if (reader.byte() !== version) throw reader.error('has an unknown version');
     const nonce = reader.u48();
     const wallMs = reader.u48();
     const adopted = reader.varint();
@@ -134,13 +138,13 @@ export class Pings {
     for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
     if (flushStamps.length > databasesMax) throw reader.error('has too many databases');
     const { abilities, term } = readAbilities(reader);
-    // Members that know no ring time go by their wall clocks.
+    // Older members send no ring time and use their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
     const nearest = reader.isAtEnd ? 0 : reader.varint();
     const nearestMs = nearest === 0 ? undefined : nearest - 1;
     const common = reader.isAtEnd ? 0 : reader.varint();
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
-    // Older nodes do not say it, and count as emptied while they fill themselves anew.
+    // Older nodes omit this flag. Treat them as wiped while they are rebuilding.
     const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
     const isDiskFull = !reader.isAtEnd && reader.byte() === 1;
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
@@ -161,7 +165,7 @@ export class Pings {
   }
 }
 
-/** A node of the first release coordinates from the moment in which it is there. */
+/** Release 5394cea sends neither field and coordinates whenever it is up. */
 function readAbilities(reader: ByteReader): Pick<Announced, 'abilities' | 'term'> {
   if (reader.isAtEnd) return { abilities: 0, term: firstTerm };
   return { abilities: reader.varint(), term: reader.varint() };

@@ -1,26 +1,38 @@
 /**
- * Whether this node is far from all other members, while those are near each other. A write needs
- * answers of several members, so one of the others can decide sooner on all keys, and clients of
- * this node wait no longer for it. Members say in their pings how far the nearest other one is.
+ * Detects when this node has high latency to all other members while they are close to each other.
+ * A write needs acknowledgements from several members, so another coordinator would then be faster
+ * for every key, and no slower even for this node's own clients. Each ping reports the sender's
+ * round-trip time to its nearest peer.
  */
 
-/** How many times as far as the others it is: it becomes remote, it is no more. */
+/**
+ * Multiples of the typical round-trip time at which this node becomes remote and stops being
+ * remote.
+ */
 const remoteFactor = 5;
 const nearFactor = 2.5;
-/** Within this distance no member is remote, and none is nearer than that to another. */
+/**
+ * Lower bound for the typical round-trip time, so that small latencies never make a node remote.
+ */
 const nearMs = 10;
 
 export class Remoteness {
-  /** By the number of the member. */
+  /** Each member's round-trip time to its nearest peer, indexed by member number. */
   readonly #nearest: (number | undefined)[] = [];
   #isRemote = false;
 
-  /** What a member says; undefined: it does not know, or is of an earlier version. */
+  /**
+   * Records a member's report. `nearestMs` is undefined if the member has no measurement or runs an
+   * older version.
+   */
   hear(member: number, nearestMs: number | undefined): void {
     this.#nearest[member] = nearestMs;
   }
 
-  /** To be called all the time. `nearestMs`: the round trip to the nearest member. */
+  /**
+   * Returns true if this node is remote. Call it periodically with the round-trip time to the
+   * nearest member.
+   */
   look(nearestMs: number | undefined, others: readonly number[]): boolean {
     const usualMs = this.#usualOf(others);
     const factor = this.#isRemote ? nearFactor : remoteFactor;
@@ -32,8 +44,9 @@ export class Remoteness {
   }
 
   /**
-   * The median, so that a second remote member changes nothing. Never the lowest: it takes two to
-   * be near, and one that stands still says what was true before.
+   * Returns the median of the peers' reports, so that a second remote member has no effect. Never
+   * uses the lowest report: a fast link is reported by both its ends, so a lone low value may be
+   * stale data from a stalled node.
    */
   #usualOf(others: readonly number[]): number | undefined {
     const all: number[] = [];

@@ -1,16 +1,16 @@
 /**
- * When this node says that it has retired a layout. A member that coordinates keys by the next one
- * waits until all others have said so (`RingView.isDisputed`): by then every write is over that was
- * coordinated by the one before, so no two nodes decide on a key at once.
+ * Delays announcing that a layout is retired until this node's writes under it have finished. A
+ * coordinator in the next layout waits for this announcement from all other members
+ * (`RingView.isDisputed`), so two nodes never coordinate a key at once.
  */
 import type { UnderWay } from './under-way.ts';
 
 export interface RetirementPorts {
-  /** The oldest layout by which this node coordinates. */
+  /** The oldest layout version that this node uses for coordination. */
   oldest(): number;
-  /** What this node has begun to decide, until W nodes hold it. */
+  /** Writes that this node is coordinating and that have not yet reached W nodes. */
   readonly decisions: UnderWay;
-  /** Tells the members soon. */
+  /** Schedules an announcement to the other members. */
   tell(): void;
 }
 
@@ -25,19 +25,22 @@ export class Retirement {
     this.#coming = this.#said;
   }
 
-  /** The oldest layout by which a write may still be under way here. */
+  /** The oldest layout version under which a write may still be in flight on this node. */
   get oldest(): number {
     this.look();
     return this.#said;
   }
 
-  /** Whether no write is under way here that came by an older layout than those of now. */
+  /** True if no write started under a retired layout is still in flight on this node. */
   get isOver(): boolean {
     this.look();
     return this.#said === this.#coming;
   }
 
-  /** Call it in the turn in which a layout is retired: later writes go by the next one. */
+  /**
+   * Must be called in the tick in which a layout is retired, because later writes belong to the
+   * next layout.
+   */
   look(): void {
     const { oldest, decisions, tell } = this.#ports;
     const next = oldest();

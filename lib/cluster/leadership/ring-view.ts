@@ -1,7 +1,7 @@
 /**
- * The ring as a coordinator sees it now: the owners of a key, their fallbacks, and which members
- * answer. Each member has a number that is never reused, so that running operations outlive a
- * change of the layout.
+ * The coordinator's current view of the ring: each key's owners and fallbacks, and which members
+ * are reachable. Members are identified by numbers that are never reused, so in-flight operations
+ * survive a layout change.
  */
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
@@ -13,10 +13,10 @@ import { noFacts } from '../gossip/member-facts.ts';
 import type { Topology } from '../membership/topology.ts';
 import { type Abilities, type Capability, includes, ownAbilities } from './capabilities.ts';
 
-/** What routing needs from `cluster/membership/peer-health.ts`. */
+/** The part of the failure detector (`cluster/membership/peer-health.ts`) that routing uses. */
 interface Health {
   verdict(member: number): Verdict;
-  /** Smoothed round trip. */
+  /** Smoothed round-trip time to the member. */
   latencyMs(member: number): number;
 }
 
@@ -25,13 +25,13 @@ export type MemberState = 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
 
 export interface RingViewPorts {
   readonly health: Health;
-  /** Whether this node's own disk takes writes. */
+  /** True if this node's own storage accepts writes. */
   takesWrites(): boolean;
-  /** The state that the members agree on by gossip. */
+  /** Returns the member's state according to gossip. */
   gossiped(id: string): Verdict;
   /** The capabilities that a member has announced. */
   abilities(member: number): Abilities;
-  /** Whether a member, or this node, coordinates writes. */
+  /** True if the member, which may be this node, currently coordinates writes. */
   acts(member: number): boolean;
 }
 
@@ -44,12 +44,12 @@ export class RingView {
   readonly #numbers = new Map<string, number>();
   readonly #listeners: (() => void)[] = [];
   #lists: PreferenceLists;
-  /** The layouts from which the lists were made. */
+  /** The layouts from which the preference lists were built. */
   #shown: Partial<ActiveLayouts> = {};
   #active: readonly number[] = [];
   #lasting: readonly number[] = [];
   #next: Deferred<void> | undefined;
-  /** Grows with each change that `onChange` tells of. */
+  /** Incremented on every change that is reported to `onChange` listeners. */
   changes = 0;
   #version = 0;
   #oldest = 0;
@@ -66,7 +66,7 @@ export class RingView {
     });
   }
 
-  /** The members by number, including those that have left. */
+  /** All members, indexed by member number, including any that have left. */
   get members(): readonly Member[] {
     return this.#members;
   }
@@ -76,12 +76,12 @@ export class RingView {
     return this.#active;
   }
 
-  /** The active members without this node. */
+  /** The active members other than this node. */
   get others(): readonly number[] {
     return this.#active.filter((member) => member !== this.self);
   }
 
-  /** The active members that were not removed: those are never heard of again. */
+  /** The active members, excluding removed ones, which will never respond again. */
   get lasting(): readonly number[] {
     return this.#lasting;
   }
@@ -95,7 +95,7 @@ export class RingView {
     return this.#topology.reading;
   }
 
-  /** The version of the newest layout, which messages with data carry. */
+  /** The newest layout version. Data messages carry it. */
   get version(): number {
     return this.#version;
   }
@@ -113,41 +113,44 @@ export class RingView {
     return partitionOf(slot, this.#topology.identity.partitions);
   }
 
-  /** The owners in preference order, in the layout that is read from. */
+  /** Returns the slot's owners in the read layout, in preference order. */
   ownersOf(slot: number): readonly number[] {
     return this.#lists.owners(this.partitionOf(slot));
   }
 
-  /** The owners in the oldest active layout. */
+  /** Returns the slot's candidate coordinators: its owners in the oldest active layout. */
   coordinatorsOf(slot: number): readonly number[] {
     return this.#lists.coordinators(this.partitionOf(slot));
   }
 
   /**
-   * The owners in each active layout; a single set if all are equal. W of each set must hold a
-   * write.
+   * Returns the slot's owners in each active layout, or one set if they are identical. A write
+   * needs W acknowledgements from every set.
    */
   ownerSets(slot: number): readonly (readonly number[])[] {
     return this.#lists.sets(this.partitionOf(slot));
   }
 
-  /** All other members, in the order in which they are fallbacks. */
+  /** Returns the non-owners of the slot in fallback order. */
   fallbacksOf(slot: number): readonly number[] {
     return this.#lists.fallbacks(this.partitionOf(slot));
   }
 
-  /** The members that may keep a hint for this owner, in order; this node may be among them. */
+  /**
+   * Returns the members that may store a hint for this owner, in order. This node may be one of
+   * them.
+   */
   standInsOf(slot: number, owner: number): readonly number[] {
     return this.#lists.standIns(this.partitionOf(slot), owner);
   }
 
-  /** Whether this node owns it in any active layout. */
+  /** True if this node owns the slot in any active layout. */
   isOwner(slot: number): boolean {
     for (const set of this.ownerSets(slot)) if (set.includes(this.self)) return true;
     return false;
   }
 
-  /** Whether this node owns it in that layout, which is active. */
+  /** True if the given layout version is active and this node owns the slot in it. */
   owns(version: number, slot: number): boolean {
     const { layouts, selfId } = this.#topology;
     const layout = layouts.find((one) => one.version === version);
@@ -160,7 +163,7 @@ export class RingView {
     return false;
   }
 
-  /** Whether a new member, not known to be dead, has not come up yet. */
+  /** True if a newly joined member is not yet reachable and gossip has not marked it down. */
   get awaitsNewcomers(): boolean {
     return this.#topology.newcomers.some((id) => {
       const member = this.#numbered(id);
@@ -168,12 +171,12 @@ export class RingView {
     });
   }
 
-  /** Whether two members may see different first owners, because a layout was just retired. */
+  /** True if members may disagree about coordinators because a layout has just been retired. */
   get isDisputed(): boolean {
     return this.isDisputedFor(this.#oldest);
   }
 
-  /** The same for what has come to its coordinator by the layout of this version. */
+  /** Like `isDisputed`, for a request that was routed with the given layout version. */
   isDisputedFor(version: number): boolean {
     return this.#topology.isDisputed((id) => !this.isDown(this.#numbered(id)), version);
   }
@@ -186,17 +189,26 @@ export class RingView {
     return this.verdict(member) === 'down';
   }
 
-  /** Whether the member accepts writes; for this node it depends on the disk. */
+  /**
+   * True if the member accepts writes: a peer if it is not down, this node if its storage is
+   * writable.
+   */
   takesWrites(member: number): boolean {
     return member === this.self ? this.#ports.takesWrites() : !this.isDown(member);
   }
 
-  /** Whether the member coordinates writes, apart from whether it is there (`succession.ts`). */
+  /**
+   * True if the member has announced that it coordinates (see `succession.ts`). Does not check
+   * liveness.
+   */
   acts(member: number): boolean {
     return this.#ports.acts(member);
   }
 
-  /** The member that coordinates the writes of a slot; undefined: none acts at this moment. */
+  /**
+   * Returns the first owner of the slot that accepts writes and is coordinating, or undefined if
+   * there is none.
+   */
   coordinatorOf(slot: number): number | undefined {
     for (const member of this.coordinatorsOf(slot)) {
       if (this.takesWrites(member) && this.#ports.acts(member)) return member;
@@ -204,14 +216,14 @@ export class RingView {
     return undefined;
   }
 
-  /** How many of these members accept writes. */
+  /** Counts the given members that accept writes. */
   countTaking(members: readonly number[]): number {
     let count = 0;
     for (const member of members) if (this.takesWrites(member)) count += 1;
     return count;
   }
 
-  /** Whether the member is so slow that it is worth asking another one. */
+  /** True if the member's reply is so late that the request should also go to another replica. */
   isOverdue(member: number, waitedMs: number): boolean {
     if (member === this.self) return waitedMs > overdueFactor * latencyUsualMs;
     if (this.verdict(member) !== 'up') return true;
@@ -219,8 +231,8 @@ export class RingView {
   }
 
   /**
-   * The next member to ask for a read: this node, then the fastest, silent ones last. Never one
-   * that is down or was asked already.
+   * Picks the next replica to read from: this node first, then by latency, with suspect members
+   * last. Skips members that are down or already in `asked`.
    */
   nearest(members: readonly number[], asked: readonly number[]): number | undefined {
     let nearest: number | undefined;
@@ -235,7 +247,7 @@ export class RingView {
     return nearest;
   }
 
-  /** How many of these members are not down. */
+  /** Counts the given members that are not down. */
   countUp(members: readonly number[]): number {
     let count = 0;
     for (const member of members) if (!this.isDown(member)) count += 1;
@@ -243,8 +255,8 @@ export class RingView {
   }
 
   /**
-   * The state for operators: `down` by gossip; else `joining` or `leaving`; else the state by
-   * gossip.
+   * Returns the state shown to operators. A gossiped `down` takes precedence, then `leaving` or
+   * `joining`, then any other gossiped state.
    */
   stateOf(member: number): MemberState {
     const id = this.idOf(member);
@@ -260,15 +272,15 @@ export class RingView {
     return includes(this.#abilitiesOf(member), capability);
   }
 
-  /** Whether every member can do this; see `capabilities.ts`. */
+  /** True if every member supports the capability (see `capabilities.ts`). */
   allCan(capability: Capability): boolean {
     for (const member of this.#lasting) if (!this.can(member, capability)) return false;
     return true;
   }
 
   /**
-   * Throws what a client is told while some members cannot; `what` is the command it sent, `code`
-   * what the error begins with.
+   * Throws a client error unless every member supports the capability. `command` names the rejected
+   * command, and `prefix` is the error prefix.
    */
   requireAll(capability: Capability, what: string, code = 'ERR'): void {
     if (this.allCan(capability)) return;
@@ -280,7 +292,7 @@ export class RingView {
     );
   }
 
-  /** The number of members that lack a capability of this node. */
+  /** Number of members that lack at least one of this node's capabilities. */
   get outdated(): number {
     const isOutdated = (member: number): boolean =>
       (ownAbilities & ~this.#abilitiesOf(member)) !== 0;
@@ -312,7 +324,7 @@ export class RingView {
     this.#listeners.push(listener);
   }
 
-  /** Settles with the next change. */
+  /** Resolves on the next change to layouts, members or gossiped states. */
   nextChange(): Deferred<void> {
     this.#next ??= new Deferred();
     return this.#next;
@@ -344,7 +356,7 @@ export class RingView {
     return new PreferenceLists(this.#topology, (id) => this.#numbered(id));
   }
 
-  /** The number of a member; a new one gets the next. */
+  /** Returns a member's number, assigning the next one if the member is new. */
   #numbered(id: string): number {
     const known = this.#numbers.get(id);
     if (known !== undefined) return known;
@@ -362,9 +374,9 @@ export class RingView {
   }
 }
 
-/** A member is overdue after so many smoothed round trips. */
+/** A reply is overdue after this many smoothed round-trip times. */
 const overdueFactor = 10;
-/** The assumed time of this node's own answer, which may need the disk. */
+/** Assumed latency of the local replica, which may have to read from disk. */
 const latencyUsualMs = 20;
 
 const noId: Buffer = Buffer.alloc(20);

@@ -1,7 +1,6 @@
 /**
- * The current slot map of this node, made from the layout that is read from and the gossiped states
- * of its members. The same object is returned until the map changes, so that results derived from
- * it can be cached.
+ * Builds the Redis Cluster slot map from the read layout and the members' gossiped states. Returns
+ * the same object until the map changes, so that callers can cache derived results.
  */
 
 import type { ClientEndpoint } from '../../model/ring/client-endpoint.ts';
@@ -20,7 +19,7 @@ import type { MemberState } from './ring-view.ts';
 export interface ShownRing {
   readonly self: number;
   readonly members: readonly Member[];
-  /** The numbers of the members to show. */
+  /** Member numbers to include in the slot map. */
   readonly active: readonly number[];
   readonly reading: Layout;
   stateOf(member: number): MemberState;
@@ -37,7 +36,7 @@ export class SlotMaps {
   readonly #ring: ShownRing;
   #map: SlotMap | undefined;
   #slots: SlotSet | undefined;
-  /** The layout from which the map was made. */
+  /** The layout from which the cached map was built. */
   #layout: Layout | undefined;
   #members = '';
   #mayDiffer = true;
@@ -68,7 +67,7 @@ export class SlotMaps {
     return this.#map;
   }
 
-  /** The slots that this node is shown as the master of. */
+  /** Returns the slots for which cluster clients see this node as the master. */
   ofSelf(): SlotSet {
     const map = this.current();
     this.#slots ??= slotsOfSelf(map);

@@ -1,6 +1,6 @@
 /**
- * What a node tells the others when it takes over or hands over (`succession.ts`): its term, again
- * and again until all members that are there have answered.
+ * Messages for acquiring leadership and stepping down (see `succession.ts`). A node broadcasts its
+ * term and retries until every live member has replied.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -10,7 +10,7 @@ import { nodeIdBytes } from '../membership/identity.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import type { Term } from './terms.ts';
 
-/** How long an answer is waited for at first; then twice as long each time. */
+/** Initial request timeout. It doubles with each retry. */
 const askMsMin = 250;
 const askMsMax = 1000;
 export const askAgainMs = 20;
@@ -18,16 +18,19 @@ export const askAgainMs = 20;
 export interface ToldMembers {
   readonly system: System;
   readonly transport: Transport;
-  /** Members of the ring except this node. */
+  /** Returns all ring members except this node. */
   others(): readonly PeerId[];
-  /** Whether this node sends anything to a member. */
+  /** True if this node considers the member up and routes requests to it. */
   isThere(id: PeerId): boolean;
 }
 
-/** undefined: the member does not know the question. */
+/** `reply` is undefined if the member rejected the request, as versions without this message do. */
 type Hear = (id: PeerId, answer: Buffer | undefined) => void;
 
-/** Settles once all members that are there have answered, or the time is over. */
+/**
+ * Sends the term to all members. Resolves once every live member has replied or the time limit
+ * expires.
+ */
 export async function tellAll(
   members: ToldMembers,
   kind: number,
@@ -41,7 +44,7 @@ export async function tellAll(
   await Promise.all(members.others().map(tell));
 }
 
-/** What got lost is asked again soon, and a busy member until it answers or is down. */
+/** Retries until the member replies, is marked down or the deadline passes. */
 async function tellOne(
   { transport, isThere, system }: ToldMembers,
   id: PeerId,
@@ -67,14 +70,14 @@ async function tellOne(
 }
 
 /**
- * How a member gives way to one that takes over. Its answer to `takeOver`:
+ * A member's acknowledgement that it has yielded leadership to the requester:
  *
- *   newest stamp | term varint | varint count | (node id) each
+ *   newest timestamp | term varint | varint count | count node ids
  */
 export interface Way {
   readonly newest: Stamp;
   readonly term: Term;
-  /** Other members that it can reach. */
+  /** The other members that the replying node can reach. */
   readonly there: readonly PeerId[];
 }
 
@@ -85,7 +88,7 @@ export function encodeWay({ newest, term, there }: Way): Buffer {
 }
 
 export function decodeWay(answer: Buffer): Way {
-  const reader = new ByteReader('an answer to takeOver', answer);
+  const reader = new ByteReader('a reply to a leadership request', answer);
   const [newest, term, count] = [reader.stamp(), reader.varint(), reader.varint()];
   const there = Array.from({ length: count }, () => reader.bytes(nodeIdBytes).toString('hex'));
   return { newest, term, there };

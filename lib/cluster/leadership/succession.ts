@@ -1,28 +1,30 @@
 /**
- * Which members coordinate writes (Dynamo 4.5), so that a start, a clean stop and a standstill cost
- * a key nothing but a short wait: at no moment do two nodes decide on it.
+ * Transfers write coordination between members (Dynamo, section 4.5). A startup, clean shutdown or
+ * process pause delays writes briefly, but never lets two nodes coordinate a key at once.
  *
- *   taking over   A node that has started asks each member to let it coordinate. A member sends it
- *                 all its writes from then on, and answers once those are over that it began
- *                 before. The node keeps what it is sent until all have answered, those too that
- *                 only other members can reach yet: they still turn to another owner.
- *   handing over  A node that stops finishes the writes that it has begun and keeps new ones. Then
- *                 it tells all members, which turn to the next owner, and refuses what it has kept;
- *                 the senders of that turn to the next owner too. It goes once all members have its
- *                 answers: a write whose answer is lost would be repeated, or end in doubt.
+ * Acquiring: a node that has started asks every member for leadership. Each member routes writes to
+ * it from then on, and replies once its earlier writes have finished. The node queues incoming
+ * writes until all members have replied. That includes members that only its peers can reach so
+ * far, because they still route to another owner.
  *
- * A node whose process stood still for so long that it may have been called down hands over, and
- * takes over again: another one may have decided in its stead. One that cannot store what it
- * decides, whose clock is wrong, or that is slower than the others would be (`fitness.ts`), hands
- * over until that has changed, and is still there for keys that no other owner can serve.
+ * Stepping down: a stopping node finishes the writes it has started and queues new ones. It then
+ * notifies all members, which switch to the next owner, and rejects the queued writes so that their
+ * senders reroute them. It exits only after all members have received its replies, because a lost
+ * reply would make a write repeat or end as UNCERTAIN.
  *
- * Members of the first release know none of this. They send a node its writes once they see it, and
- * decide once they see the others. So a node takes over when they see it, and lets one that has
- * started see it when it decides on none of that one's keys.
+ * After a process pause long enough for it to be marked down, a node steps down and reacquires
+ * leadership, since another node may have coordinated in its place. A node also steps down while
+ * its storage is unwritable, its clock is wrong or it is slower than its peers (`fitness.ts`). It
+ * then still serves keys that no other owner can.
  *
- * Each of these steps raises the node's term (`terms.ts`), which pings carry to members that could
- * not be asked. A member that falls silent is judged by each node for itself (`ring-view.ts`); they
- * may disagree on that for a moment.
+ * Release 5394cea lacks this protocol: its nodes route writes to a peer, and coordinate their own
+ * keys, as soon as they see the peer as up. So a node acquires leadership once those members see
+ * it, and answers the pings of a newly started one only after it has stopped coordinating that
+ * member's keys.
+ *
+ * Each transition increments the node's term (`terms.ts`), which pings carry to members that were
+ * unreachable. Every node detects failures independently (`ring-view.ts`), so nodes may briefly
+ * disagree about an unresponsive member.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
@@ -39,75 +41,89 @@ import { coordinatesIn, firstTerm, type Term } from './terms.ts';
 import type { UnderWay } from './under-way.ts';
 
 /**
- * How often what has not begun may go to the node that coordinates by then. Where all nodes lack
- * processor time, they hand over to one another for a while.
+ * Maximum number of times an unstarted request is rerouted to a new coordinator. If all nodes are
+ * short of CPU, leadership may move between them several times.
  */
 export const timesAnew = 5;
 
-/** The part of `silenceMs` for which a process may stand still and go on as before. */
+/** A process pause longer than this fraction of `silenceMs` forces the node to step down. */
 const standstillShare = 0.75;
 const tickMs = 50;
-/** How often others hear of this node while it has a long turn. */
+/** Interval between heartbeats during a long event-loop tick. */
 const lifeSignMs = 100;
-/** A turn with so many steps is a long one. What is slow with fewer lacks processor time. */
+/**
+ * Heartbeats start after this many steps of work. A tick that is slow with fewer steps indicates
+ * CPU starvation.
+ */
 const longTurnSteps = 500;
-/** Together with `finishMs` a part of the 9 s that a clean stop may take. */
+/** These timeouts and `drainTimeoutMs` count toward the 9 s allowed for a clean shutdown. */
 const handOverMsMax = 1000;
 const farewellMsMax = 500;
-/** How long a node that hands over waits for what it has sent to others. */
+/** Maximum time that a node stepping down waits for the requests it has forwarded. */
 const sentMsMax = 500;
 
 export interface SuccessionPorts
   extends TakeOverPorts,
     Pick<FitnessPorts, 'isRemote' | 'isBehind'> {
-  /** The silence after which members take a node for down. */
+  /** How long a node may be unresponsive before its peers mark it down. */
   readonly silenceMs: number;
   /**
-   * Units of work that it has sent to members. They borrow their keys by the routes of those, so a
-   * member that takes over need not wait for them; they may wait for it.
+   * Transactions forwarded to other members. They lease their keys using the receiver's routing, so
+   * a member that is acquiring leadership need not wait for them; they may be waiting for it.
    */
   readonly sentUnits: UnderWay;
-  /** Whether this node can store anything, and its clock is right. */
+  /** True if this node's storage is writable and its clock is correct. */
   takesWrites(): boolean;
-  /** Whether other members own its keys too, and all turn to those if this node asks for it. */
+  /**
+   * True if this node's keys have other owners, and all members can reroute to them when it steps
+   * down.
+   */
   sharesKeys(): boolean;
-  /** False for good: another process runs as this node, or the ring has given it up. */
+  /**
+   * Becomes permanently false if another process uses this node's ID or the node is removed from
+   * the ring.
+   */
   mayServe(): boolean;
-  /** The highest stamp that this node knows. */
+  /** The highest HLC timestamp that this node has seen. */
   newest(): Stamp;
 }
 
 export class Succession {
   readonly #ports: SuccessionPorts;
   #term: Term = 0;
-  /** The latest one that members have heard of, as soon as this node begins to take over. */
+  /**
+   * The latest term announced to peers. It is ahead of `#term` while leadership is being acquired.
+   */
   #told: Term = 0;
-  /** Settles when this node coordinates, fails when it has handed over; undefined: it does. */
+  /**
+   * Queued writes wait on this. It resolves when the node acquires leadership and rejects when it
+   * steps down. Undefined while the node is serving.
+   */
   #turn: Deferred<void> | undefined = new Deferred();
-  /** The number of the take-over or hand-over that is under way; 0: none. */
+  /** ID of the leadership transition in progress, or 0 if there is none. */
   #change = 0;
-  /** Grows whenever a take-over or hand-over may have changed the routes of writes. */
+  /** Incremented whenever a leadership transition may have changed write routing. */
   changes = 0;
-  /** The change is a hand-over after a standstill. */
+  /** True while the node is stepping down after a process pause. */
   isWaking = false;
   #ranAtMs = 0;
   #shownAtMs = 0;
   readonly #longTurnListeners = new Set<() => void>();
-  /** Of the turn that this process is in, or of the latest ones. */
+  /** Steps of work reported through `heartbeat` since the periodic timer last ran. */
   #steps = 0;
-  /** When this process last went on after a standstill. */
+  /** When this process last resumed from a pause. */
   #wentOnAtMs = Number.NEGATIVE_INFINITY;
-  /** What was begun before this is decided here no more. */
+  /** Requests that started before this time must no longer be executed on this node. */
   #ceasedAtMs = Number.NEGATIVE_INFINITY;
   readonly #fitness: Fitness;
   readonly #givingWay: GivingWay;
   #timer: Timer | undefined;
   #isStopping = false;
-  /** It is about to hand over, and finishes what it has begun before. */
+  /** True while the node finishes its in-flight writes before stepping down. */
   #isFinishing = false;
-  /** While it takes over. */
+  /** The current attempt to acquire leadership, if any. */
   #attempt: TakeOver | undefined;
-  /** What it has sent to others may still need its keys there. */
+  /** True while transactions that this node forwarded may still need to lease its keys. */
   #isNeeded = false;
 
   constructor(ports: SuccessionPorts) {
@@ -128,31 +144,38 @@ export class Succession {
   }
 
   /**
-   * Whether this node coordinates. One that hands over does so for what it has begun, until then:
-   * the others count on it, and the next owner would lend the same keys.
+   * True if this node is coordinating. It stays true while in-flight writes drain before a
+   * step-down: peers still rely on this node, and the next owner would otherwise lease out the same
+   * keys.
    */
   get isActing(): boolean {
     this.#look();
     return this.#isFinishing || (this.#turn === undefined && this.#isInTerm());
   }
 
-  /** Whether it runs what comes: without room on its disk, what no other owner can run. */
+  /**
+   * True if incoming requests run immediately. A node that has stepped down, for example with a
+   * full disk, still runs requests that no other owner can.
+   */
   get isServing(): boolean {
     this.#look();
     return this.#turn === undefined;
   }
 
-  /** Whether a write that cannot wait for long may wait until this node runs it. */
+  /**
+   * True if the node is serving or is about to, so that even a write with a short deadline can wait
+   * for it.
+   */
   get isServingSoon(): boolean {
     return this.#attempt?.isAlmostOver === true || this.isServing;
   }
 
-  /** Whether it hands over or takes over, and is going to run what comes after that. */
+  /** True if the node is in a leadership transition and will serve requests again afterwards. */
   get isReturning(): boolean {
     return !this.#isStopping && !this.isServing;
   }
 
-  /** Whether it lends its keys to units of work, those of this node included. */
+  /** True if the node grants key leases to transactions, including its own. */
   get isLending(): boolean {
     return this.isServing || this.#isNeeded;
   }
@@ -162,9 +185,8 @@ export class Succession {
   }
 
   /**
-   * Whether this node has stood still or handed over since then, by the monotonic clock. What it
-   * had begun and not decided by then may have been begun anew at another node, and later writes
-   * may have come.
+   * True if this node has stalled or stepped down since the given monotonic time. A request that
+   * was still unexecuted then may have been retried on another node and followed by newer writes.
    */
   hasCeasedSince(sinceMs: number): boolean {
     this.#look();
@@ -172,8 +194,8 @@ export class Succession {
   }
 
   /**
-   * Whether this process has stood still since then. The client of a request that had come by then
-   * may have sent it to another node, and later writes may have come.
+   * True if this process has stalled since the given monotonic time. A client may have retried an
+   * earlier request on another node and followed it with newer writes.
    */
   stoodStillSince(sinceMs: number): boolean {
     this.#look();
@@ -181,8 +203,8 @@ export class Succession {
   }
 
   /**
-   * To be called with each step of a turn that may take long, so that no member takes this node for
-   * down. One that is only slow gives no such signs: others are to take over.
+   * Call for each step of a long synchronous task, so that peers receive heartbeats and do not mark
+   * this node down. A node that is merely slow sends none, because its peers should take over.
    */
   goesOn(steps = 1): void {
     this.#steps += steps;
@@ -196,25 +218,31 @@ export class Succession {
     for (const listener of this.#longTurnListeners) listener();
   }
 
-  /** `listener` is called with each of those signs, until the answer is called. */
+  /**
+   * Calls `listener` on every heartbeat sent during a long tick. Returns a function that
+   * unsubscribes it.
+   */
   onLongTurn(listener: () => void): () => void {
     this.#longTurnListeners.add(listener);
     return () => void this.#longTurnListeners.delete(listener);
   }
 
-  /** Whether a request that was held up for so long may have been begun anew at another node. */
+  /** True if a request delayed by `delayMs` may already have been retried on another node. */
   isElsewhere(heldMs = 0): boolean {
     return heldMs > standstillShare * this.#ports.silenceMs;
   }
 
-  /** Whether it takes over or hands over. Writes of its clients begin by the routes after that. */
+  /**
+   * True while the node is acquiring leadership or stepping down. Client writes wait and then use
+   * the new routing.
+   */
   get isChanging(): boolean {
     return this.#change !== 0;
   }
 
   /**
-   * Begins what a peer wants to be coordinated here, now or once this node coordinates. `slot`: of
-   * a forwarded write, which another node that takes over may wait for.
+   * Runs an operation that a peer forwarded, now or once this node is coordinating. Pass `slot` for
+   * a forwarded write, so that a deadlock with another node acquiring leadership can be detected.
    */
   run<T>(operation: () => Later<T>, slot?: number): Later<T> {
     if (slot !== undefined) this.#attempt?.keeps(slot);
@@ -222,8 +250,8 @@ export class Succession {
   }
 
   /**
-   * Answers members that take over or hand over. Call it before this node answers pings: one that
-   * knows no answer counts as a node of the first release, and would not be told.
+   * Registers the leadership message handlers. Call it before answering pings: peers would
+   * otherwise mistake this node for release 5394cea and not notify it.
    */
   serve(): void {
     const { transport, newest, others, isThere } = this.#ports;
@@ -242,12 +270,14 @@ export class Succession {
     });
   }
 
-  /** See `GivingWay`. */
+  /** See `LeadershipYield.yieldToLegacy`. */
   welcome(id: PeerId): Later<void> {
     return this.#givingWay.welcome(id);
   }
 
-  /** Settles once this node coordinates, or the others do so until it has caught up. */
+  /**
+   * Resolves once this node coordinates, or has left coordination to its peers while it catches up.
+   */
   async start(): Promise<void> {
     const { system } = this.#ports;
     this.#ranAtMs = system.clock.monotonicMs();
@@ -267,7 +297,7 @@ export class Succession {
     void this.#return();
   }
 
-  /** Settles once no member counts on this node any more. */
+  /** Steps down for shutdown. Resolves once no member depends on this node. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#timer?.cancel();
@@ -279,14 +309,17 @@ export class Succession {
     return !this.#fitness.isRelieved && this.#ports.takesWrites();
   }
 
-  /** Whether all others coordinate, and can do so in its stead. */
+  /** True if all other members are coordinating and can take over this node's keys. */
   #isSpare(): boolean {
     const { isThere, numberOf, others, sharesKeys, terms } = this.#ports;
     const acts = (id: PeerId): boolean => isThere(id) && terms.acts(numberOf(id) ?? -1);
     return sharesKeys() && others().every(acts);
   }
 
-  /** Notices a standstill before anything is decided after it. */
+  /**
+   * Steps down after a process pause or when the node is unfit. Called on every state query, so
+   * that a pause is detected before any write executes.
+   */
   #look(): void {
     const { silenceMs, system } = this.#ports;
     const nowMs = system.clock.monotonicMs();
@@ -302,7 +335,9 @@ export class Succession {
     if (isActing && !this.#isStopping) void this.#beginAgain(stoodStill);
   }
 
-  /** A node that may not serve would never coordinate what it has kept until it does. */
+  /**
+   * Rejects the queued writes if this node can never serve again, since they would wait forever.
+   */
   #refuseKept(): void {
     const turn = this.#turn;
     if (turn === undefined || this.#ports.mayServe()) return;
@@ -316,7 +351,7 @@ export class Succession {
     await this.#return();
   }
 
-  /** Takes over again once it is fit for that. */
+  /** Acquires leadership again as soon as this node is fit to coordinate. */
   async #return(): Promise<void> {
     if (!this.#isFit()) await this.#untilFit();
     if (this.#isStopping) return;
@@ -324,7 +359,10 @@ export class Succession {
     await this.#takeOver();
   }
 
-  /** Reads go on: members ask this node where no owner of a key coordinates. */
+  /**
+   * Keeps serving while it waits, because peers send reads here when no owner of a key is
+   * coordinating.
+   */
   async #untilFit(): Promise<void> {
     this.#turn = undefined;
     while (!this.#isStopping && !this.#isFit()) await this.#pause(strayMs);
@@ -340,7 +378,8 @@ export class Succession {
       return this.#told;
     });
     this.#attempt = undefined;
-    // After a standstill, members that had given way may have turned to another one.
+    // After a process pause, members that had already yielded may have switched to another
+    // coordinator.
     const isInVain = this.hasCeasedSince(beganAtMs) || !isComplete;
     if (!this.#isStopping && !isInVain) {
       this.#term = this.#told;
@@ -353,7 +392,8 @@ export class Succession {
   }
 
   async #handOver(stoodStill: boolean): Promise<void> {
-    // After a standstill others may have decided on its keys.
+    // Do not finish in-flight writes after a process pause: another node may have coordinated these
+    // keys meanwhile.
     if (this.#turn === undefined && this.#isInTerm() && !stoodStill) {
       this.#isFinishing = true;
       this.#isNeeded = true;
@@ -366,13 +406,15 @@ export class Succession {
     this.#isFinishing = false;
     this.#isNeeded = false;
     this.changes += 1;
-    // Nothing of what it had begun is decided any more: others may begin it anew.
+    // Requests started so far must not execute here any more, because they may be retried
+    // elsewhere.
     this.#ceasedAtMs = this.#ports.system.clock.monotonicMs();
     this.#told += this.#told % 2;
     this.#term = this.#told;
     const told = tellAll(this.#ports, successionKinds.handOver, this.#term, handOverMsMax, nothing);
-    // A member has heard of it before it gets what is refused now, or what this node sends it
-    // instead: else it would send that here again, and later writes to the next owner before them.
+    // Peers must learn of the step-down before they receive the rejections or rerouted writes.
+    // Otherwise they would send those writes back here, and later writes would overtake them at the
+    // next owner.
     await atMost(this.#ports.system.timers, strayMs, told);
     turn.fail(new NotCoordinator());
     this.isWaking = false;
@@ -381,7 +423,9 @@ export class Succession {
     await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, nothing);
   }
 
-  /** Settles once all is over that this node has begun, and then what it has lent keys for. */
+  /**
+   * Waits for this node's in-flight operations, and then for the transactions that leased its keys.
+   */
   async #finished(): Promise<void> {
     const { sentUnits, underWay, system } = this.#ports;
     const onlySent = Promise.all([this.#decided(underWay), this.#decided(sentUnits)]);
@@ -392,14 +436,14 @@ export class Succession {
   }
 
   /**
-   * Settles once these are over, apart from what was sent to others: they may hand over too, and
-   * keep it until this node has answered theirs.
+   * Waits for the given operations, except forwarded ones. Their receivers may be stepping down
+   * too, and may queue them until this node has replied to theirs.
    */
   #decided(begun: UnderWay): Promise<void> {
     return begun.settledBut(() => true, this.#ports.system.timers);
   }
 
-  /** Settles once everything is over that this node has begun. */
+  /** Waits for all in-flight operations, including forwarded ones. */
   async #allAnswered(): Promise<void> {
     const { underWay, sentUnits } = this.#ports;
     await Promise.all([underWay.settled(), sentUnits.settled()]);

@@ -1,9 +1,9 @@
 /**
- * One attempt of this node to take over (`succession.ts`). It asks each member to give way, and
- * waits for the writes that it has sent to those that stand in for it.
+ * One attempt to acquire leadership (see `succession.ts`). The node asks every member to yield, and
+ * waits for the writes that it forwarded to its own substitutes.
  *
- * Two nodes that take over together may each keep a write that was sent to it in the other's stead,
- * and so wait for each other. The one with the higher id withdraws then, and tries again
+ * Two nodes that acquire leadership at the same time can deadlock, if each queues a write that it
+ * received as the other's substitute. The node with the higher ID then withdraws and retries
  * (wait-die: Rosenkrantz, Stearns and Lewis, 1978).
  */
 import { Deferred } from '../../base/later.ts';
@@ -15,20 +15,20 @@ import { successionKinds } from './peer-kinds.ts';
 import { askAgainMs, decodeWay, type ToldMembers, tellAll } from './succession-messages.ts';
 import type { Term } from './terms.ts';
 
-/** Members that are there and do not answer for so long are not waited for. */
+/** Maximum time to wait for members that are up but do not reply. */
 const takeOverMsMax = 10_000;
-/** What was sent to a node before it had handed over has arrived by then. */
+/** Time allowed for requests sent before a leadership change to arrive. */
 export const strayMs = 100;
 
 export interface TakeOverPorts extends ToldMembers, GivingWayPorts {
-  /** Whether a member sees this node as up. */
+  /** True if the member sees this node as up. */
   isSeenBy(id: PeerId): boolean;
-  /** Whatever this node writes from now on has a higher stamp than this one of a member. */
+  /** Advances the clock so that all later writes have a higher timestamp than the given one. */
   follow(stamp: Stamp): void;
 }
 
 export class TakeOver {
-  /** All members have given way, and it ends within a moment. */
+  /** True once all members have yielded and only a short final delay remains. */
   isAlmostOver = false;
   readonly #ports: TakeOverPorts;
   readonly #givingWay: GivingWay;
@@ -42,18 +42,21 @@ export class TakeOver {
     this.#endAtMs = ports.system.clock.monotonicMs() + takeOverMsMax;
   }
 
-  /** False: it has withdrawn. `tell` is called for the term once members are asked. */
+  /**
+   * Returns false if the attempt was withdrawn. Calls `nextTerm` just before contacting the
+   * members.
+   */
   async run(tell: () => Term): Promise<boolean> {
     await Promise.race([this.#untilAllGaveWay(tell), this.#withdrawn]);
     return this.#withdrawn.pending;
   }
 
-  /** A forwarded write waits for the end. */
+  /** Records that a forwarded write on this slot is queued until the attempt ends. */
   keeps(slot: number): void {
     this.#keptSlots.add(slot);
   }
 
-  /** To be called all the time. */
+  /** Withdraws if this attempt may be blocking a member with a lower ID. Call it periodically. */
   look(): void {
     if (this.#givingWay.yieldsOn([...this.#keptSlots])) this.withdraw();
   }
@@ -67,19 +70,23 @@ export class TakeOver {
     const { timers } = system;
     const sent = underWay.settledBut((member, slot) => !standsIn(member, slot), timers);
     const answered = atMost(timers, finishMs, sent);
-    // Members of the first release turn to this node as soon as they see it.
+    // Members running release 5394cea route writes to this node as soon as they see it.
     while (this.#leftMs() > 0 && !this.#older().every(isSeenBy)) await pause(timers, askAgainMs);
     if (!this.#withdrawn.pending) return;
     const term = tell();
     while (this.#leftMs() > 0 && !(await this.#askAll(term))) await pause(timers, askAgainMs);
     await answered;
     if (this.#older().length === 0) return;
-    // They do not say when all is over that they had begun in this node's stead.
+    // Legacy members do not report when their writes as substitutes have finished, so wait a fixed
+    // time.
     this.isAlmostOver = true;
     await pause(timers, strayMs);
   }
 
-  /** True once every member has answered that any of them can reach. */
+  /**
+   * Requests leadership from all members. Returns true if every member that any responder can reach
+   * has replied.
+   */
   async #askAll(term: Term): Promise<boolean> {
     const { follow, others } = this.#ports;
     const silent = new Set(others());

@@ -1,16 +1,19 @@
 /**
- * Which members coordinate writes, for all that this node has heard. With each step of
- * `succession.ts` a node raises its _term_; it coordinates while that is odd. Nodes of the first
- * release have no terms and count as coordinating.
+ * Tracks which members are coordinating writes. A node increments its term on every leadership
+ * transition (see `succession.ts`) and coordinates while the term is odd. Nodes running release
+ * 5394cea have no term and always count as coordinating.
  */
 import type { Clock } from '../../base/runtime/ports.ts';
 
-/** Grows while a process lives. */
+/** A leadership counter that only increases during the life of a process. */
 export type Term = number;
-/** The term of a node that says none. */
+/** The first coordinating term. It is also assumed for nodes that report no term. */
 export const firstTerm: Term = 1;
 
-/** How long a member counts as new: by then it has compared with the others what came last. */
+/**
+ * How long a member counts as recently started. By then it has reconciled its latest writes with
+ * its peers.
+ */
 const newMs = 10_000;
 
 export function coordinatesIn(term: Term): boolean {
@@ -18,29 +21,32 @@ export function coordinatesIn(term: Term): boolean {
 }
 
 export interface MemberTerm {
-  /** Drawn at the start of the process. */
+  /** The boot nonce of the member's process. */
   readonly nonce: number;
   term: Term;
-  /** When this node first heard of the term. */
+  /** When this node first learned of the term. */
   sinceMs: number;
-  /** Settles once this node has given way to the member in this term. */
+  /** Resolves once this node has yielded leadership to the member for this term. */
   way: Promise<void> | undefined;
 }
 
 export class Terms {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** By the number of the member. */
+  /** Indexed by member number. */
   readonly #members: (MemberTerm | undefined)[] = [];
-  /** Grows whenever a member begins or ceases to coordinate. */
+  /** Incremented whenever a member starts or stops coordinating. */
   changes = 0;
-  /** When a process of the ring was last heard to have begun. */
+  /** When this node last saw a new process in the ring. */
   #newAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
   }
 
-  /** What a member says of itself; `nonce`: of its process. */
+  /**
+   * Records the term from a member's ping. A new boot nonce means that it has restarted, which
+   * resets the term.
+   */
   hear(member: number, nonce: number, term: Term): void {
     if (this.#members[member]?.nonce === nonce) {
       this.raise(member, term);
@@ -51,7 +57,7 @@ export class Terms {
     this.#members[member] = { nonce, term, sinceMs: this.#newAtMs, way: undefined };
   }
 
-  /** The member has come to this term, or to a later one; undefined: it was never heard of. */
+  /** Raises the member's term to at least `term`. Returns undefined if the member is unknown. */
   raise(member: number, term: Term): MemberTerm | undefined {
     const known = this.#members[member];
     if (known !== undefined && term > known.term) {
@@ -67,7 +73,7 @@ export class Terms {
     return coordinatesIn(this.#members[member]?.term ?? 0);
   }
 
-  /** Whether a member has started and has not taken over yet. */
+  /** True if the member has started but has not yet acquired leadership. */
   begins(member: number): boolean {
     return (this.#members[member]?.term ?? 0) === 0;
   }
@@ -76,14 +82,17 @@ export class Terms {
     return this.awaits(member, this.#clock.monotonicMs() - ms);
   }
 
-  /** Whether the member may still wait for what this node had begun by then. */
+  /**
+   * True if the member's term changed after `startedAtMs`, so it may be waiting for operations that
+   * this node started then.
+   */
   awaits(member: number, begunAtMs: number): boolean {
     return (this.#members[member]?.sinceMs ?? begunAtMs) > begunAtMs;
   }
 
   /**
-   * Whether a process of the ring has begun lately. The one before it may have ended in the middle
-   * of a write, and what it had begun may be held by a single member.
+   * True if any member has started recently. Its previous process may have crashed in the middle of
+   * a write, leaving that write on only one replica.
    */
   get hasNewMember(): boolean {
     return this.#clock.monotonicMs() - this.#newAtMs < newMs;

@@ -1,28 +1,28 @@
 /**
- * Operations that have begun and are not over, so that something can begin after all of them. What
- * begins later is not waited for. Forwarded writes are also counted by where they wait, so that two
- * nodes need not wait for each other (`giving-way.ts`).
+ * Tracks in-flight operations so that a caller can wait for all current ones, ignoring any that
+ * start later. Forwarded writes are also counted by destination, so that they can be excluded to
+ * avoid a deadlock between two nodes (see `giving-way.ts`).
  */
 import { Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
 import { atMost, type Timers } from '../../base/runtime/ports.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 
-/** Tells writes apart by the member to which they were forwarded, and the slot of their key. */
+/** Selects forwarded writes by destination member and slot. */
 type ForwardKind = (member: number, slot: number) => boolean;
 
-/** How often to look at where the open operations wait. */
+/** Interval at which `settledExcept` rechecks the pending operations. */
 const lookMs = 20;
 
-/** Operations that began between two calls of `settled`. */
+/** The operations that started between two calls to `settled`. */
 export class Cohort {
   open = 0;
   readonly over = new Deferred<void>();
-  /** None will be added. */
+  /** True once no more operations can join this cohort. */
   isClosed = false;
-  /** How many wait for the answer to a write that they have forwarded, by member and slot. */
+  /** Number of operations awaiting the reply to a forwarded write, by member and slot. */
   readonly #forwards = new Map<number, number>();
 
-  /** An operation has forwarded a write (1), or has the answer (-1). */
+  /** Pass 1 when an operation forwards a write, and -1 when the reply arrives. */
   countForward(member: number, slot: number, change: 1 | -1): void {
     const at = member * slotCount + slot;
     const count = (this.#forwards.get(at) ?? 0) + change;
@@ -30,7 +30,7 @@ export class Cohort {
     else this.#forwards.set(at, count);
   }
 
-  /** Whether all of them wait for forwarded writes of this kind. */
+  /** True if every pending operation is waiting for a forwarded write that matches the filter. */
   hasOnlyForwards(isOfKind: ForwardKind): boolean {
     let left = this.open;
     for (const [at, count] of this.#forwards) {
@@ -49,18 +49,18 @@ export class UnderWay {
   #cohort = new Cohort();
   readonly #earlier = new Set<Cohort>();
 
-  /** That of an operation that begins in this turn. */
+  /** The cohort that an operation starting now would join. */
   get current(): Cohort {
     return this.#cohort;
   }
 
-  /** The caller calls `end` of what this returns, once. */
+  /** Registers an operation. The caller must call `end` on the result exactly once. */
   begin(): Cohort {
     this.#cohort.open += 1;
     return this.#cohort;
   }
 
-  /** Counts an operation that has just begun. */
+  /** Counts an operation as in flight until its result settles. */
   watch<T>(answer: Later<T>): Later<T> {
     if (!isLater(answer)) return answer;
     const cohort = this.begin();
@@ -69,7 +69,7 @@ export class UnderWay {
     return answer;
   }
 
-  /** As `watch`, for one that another member runs. It belongs to no slot. */
+  /** Like `track`, for an operation that runs on another member and has no particular slot. */
   watchSent<T>(answer: Deferred<T>): Later<T> {
     const cohort = this.#cohort;
     const end = (): void => cohort.countForward(0, 0, -1);
@@ -78,7 +78,10 @@ export class UnderWay {
     return this.watch(answer);
   }
 
-  /** As `settled`, without those that wait for a forwarded write of this kind. */
+  /**
+   * Like `settled`, but ignores operations that are waiting for a forwarded write that matches the
+   * filter.
+   */
   async settledBut(isOfKind: ForwardKind, timers: Timers): Promise<void> {
     const settled = this.settled();
     const begun = [...this.#earlier];
@@ -87,7 +90,7 @@ export class UnderWay {
     }
   }
 
-  /** Settles once all operations that are under way now are over. */
+  /** Resolves once all operations that are currently in flight have finished. */
   async settled(): Promise<void> {
     const cohort = this.#cohort;
     this.#cohort = new Cohort();

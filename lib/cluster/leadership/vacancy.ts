@@ -1,16 +1,16 @@
 /**
- * A slot that no owner coordinates for a moment: all have just started, or have handed over
- * together because their machine stood still. Its writes wait at their sender (`hold-back.ts`). An
- * owner that has handed over would refuse them. One that starts would keep them until it has taken
- * over, and wait with that until their sender has no write under way.
+ * Handles slots that briefly have no coordinator, because all owners have just started or have
+ * stepped down together after their machine stalled. Writes then wait at the sender (see
+ * `hold-back.ts`). An owner that has stepped down would reject them. A starting owner would queue
+ * them until it has acquired leadership, which in turn waits for the sender's in-flight writes.
  */
 import type { RingView } from './ring-view.ts';
 import type { Succession } from './succession.ts';
 import type { Terms } from './terms.ts';
 
 /**
- * A member that has handed over is back within this time, or gone. Else it is unfit, and still runs
- * the writes that no other owner can.
+ * A member that steps down normally reacquires leadership or exits within this time. Otherwise it
+ * is unfit to coordinate, but still runs writes that no other owner can.
  */
 const returnMs = 2500;
 
@@ -20,7 +20,7 @@ export interface VacancyParts {
   readonly terms: Pick<Terms, 'begins' | 'hasChangedWithin'>;
 }
 
-/** For a slot without a coordinator: whether an owner is about to take over. */
+/** True if an owner is about to acquire leadership of a slot that has no coordinator. */
 export function isFilledSoon({ ring, succession, terms }: VacancyParts, slot: number): boolean {
   const there = ring.coordinatorsOf(slot).filter((owner) => ring.takesWrites(owner));
   const begins = (owner: number): boolean => owner !== ring.self && terms.begins(owner);

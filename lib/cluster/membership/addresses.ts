@@ -1,7 +1,7 @@
 /**
- * Where each member is: its name, host and ports. Members say so themselves, in introductions
- * whenever links come up (`keeper.ts`) and by gossip; here it is decided what to believe. It is
- * stored beside the layouts (`topology.ts`), which alone say what zone and weight a member has.
+ * Tracks each member's name, host and ports. Members announce these in introductions when a link
+ * comes up (`keeper.ts`) and by gossip, and this class decides which announcements to trust.
+ * Addresses are stored with the layouts (`topology.ts`). Zone and weight come only from the layout.
  */
 import type { Member } from '../gossip/member.ts';
 import type { PeerAddress, PeerId } from '../transport/transport.ts';
@@ -23,7 +23,10 @@ export class Addresses {
     return this.#topology.members.find((member) => member.id === id);
   }
 
-  /** The address of a member that is in no layout any more is free for another node. */
+  /**
+   * Returns the active member at this address. A former member's address may be reused by another
+   * node.
+   */
   memberAt(address: PeerAddress | undefined): Member | undefined {
     const where = address && nameOfAddress(address);
     return this.#topology.members.find(
@@ -32,7 +35,7 @@ export class Addresses {
     );
   }
 
-  /** Takes what a member says of itself; without a host it is where it was. */
+  /** Applies a member's announcement. An empty host leaves the known host unchanged. */
   hear(id: PeerId, { name, host, port, peerPort }: Where): void {
     const known = this.of(id);
     if (known === undefined || this.#distrusted.has(id)) return;
@@ -40,12 +43,15 @@ export class Addresses {
     if (!isSamePlace(known, now)) this.#topology.noteMember(now);
   }
 
-  /** Two processes run as this member, so what they say is not believed. */
+  /** Ignores a member's announcements because two processes are running under its ID. */
   distrust(id: PeerId): void {
     this.#distrusted.add(id);
   }
 
-  /** One of the two is gone; false if there was only one. */
+  /**
+   * Trusts the member again once the duplicate process is gone. Returns false if it was not
+   * distrusted.
+   */
   trustAgain(id: PeerId): boolean {
     return this.#distrusted.delete(id);
   }

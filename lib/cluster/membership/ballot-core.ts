@@ -1,25 +1,24 @@
 /**
- * Single-decree Paxos (Lamport, "Paxos made simple"): several nodes agree on one value although
- * messages get lost and nodes die. Here the value is the next layout of the ring, with one instance
- * for each version number (rule: layout agreement).
+ * Single-decree Paxos (Lamport, "Paxos Made Simple"), which agrees on one value despite lost
+ * messages and crashes. The value is the next ring layout, with one instance per layout version
+ * (rule: layout agreement).
  *
- *   prepare b    an acceptor promises to take part in no ballot below b, and says what it accepted
- *   accept b, v  it accepts unless it has promised more
- *   chosen       a majority has accepted v in one ballot: no other value ever is
+ *   prepare b    the acceptor promises to ignore ballots below b and returns its last vote
+ *   accept b, v  the acceptor votes for v unless it has promised a higher ballot
+ *   chosen       a majority accepted v in one ballot, so no other value can be chosen
  *
- * A proposer that hears of accepted values proposes the one of the highest ballot. Any two
- * majorities share an acceptor, so a proposer that reaches a majority after v was chosen has heard
- * of v.
+ * A proposer that learns of earlier votes must propose the value with the highest ballot. Any two
+ * majorities intersect, so a proposer that reaches a majority after v was chosen learns of v.
  *
- * Invariants: an acceptor's state is on its disk before its answer is sent; no ballot is used
- * twice, neither by two proposers nor by one before and after a crash.
+ * Invariants: an acceptor persists its state before replying, and a ballot is never reused, either
+ * by another proposer or after a crash.
  */
 import { assert } from '../../base/assert.ts';
 
-/** Ordered by round, then by node. */
+/** A Paxos ballot number, ordered by round and then by node ID. */
 export interface Ballot {
   readonly round: number;
-  /** The node that makes the ballot, 40 hex digits. */
+  /** The proposer's node ID, as 40 hex digits. */
   readonly node: string;
 }
 
@@ -33,7 +32,7 @@ export interface Acceptor<T> {
   readonly accepted: Vote<T> | undefined;
 }
 
-/** Lower than all others. */
+/** Sorts below every real ballot. */
 export const noBallot: Ballot = { round: 0, node: '0'.repeat(40) };
 export const freshAcceptor: Acceptor<never> = { promised: noBallot, accepted: undefined };
 
@@ -41,13 +40,17 @@ export function isAbove(a: Ballot, b: Ballot): boolean {
   return a.round === b.round ? a.node > b.node : a.round > b.round;
 }
 
-/** undefined: it has promised a higher one. */
+/**
+ * Handles a prepare request. Returns the new state, or undefined if a higher ballot was promised.
+ */
 export function promise<T>(acceptor: Acceptor<T>, ballot: Ballot): Acceptor<T> | undefined {
   if (isAbove(acceptor.promised, ballot)) return undefined;
   return { promised: ballot, accepted: acceptor.accepted };
 }
 
-/** undefined: it has promised a higher one. */
+/**
+ * Handles an accept request. Returns the new state, or undefined if a higher ballot was promised.
+ */
 export function accept<T>(acceptor: Acceptor<T>, vote: Vote<T>): Acceptor<T> | undefined {
   if (isAbove(acceptor.promised, vote.ballot)) return undefined;
   return { promised: vote.ballot, accepted: vote };
@@ -57,7 +60,7 @@ export function majorityOf(acceptors: number): number {
   return Math.floor(acceptors / 2) + 1;
 }
 
-/** One ballot of one proposer: counts the answers. */
+/** The proposer's state machine for one ballot. It counts the replies in each phase. */
 export class ProposerCore<T> {
   readonly ballot: Ballot;
   readonly #acceptors: number;
@@ -65,11 +68,11 @@ export class ProposerCore<T> {
   readonly #no = new Set<string>();
   #phase: 'preparing' | 'accepting' | 'chosen' | 'failed' = 'preparing';
   #value: T;
-  /** The highest ballot in which an acceptor has accepted a value already. */
+  /** The highest ballot in which any responding acceptor has already voted. */
   #found: Ballot = noBallot;
 
   constructor(acceptors: number, ballot: Ballot, wanted: T) {
-    assert(isAbove(ballot, noBallot), 'a ballot is above none');
+    assert(isAbove(ballot, noBallot), 'a ballot must be higher than noBallot');
     this.ballot = ballot;
     this.#acceptors = acceptors;
     this.#value = wanted;
@@ -105,7 +108,7 @@ export class ProposerCore<T> {
     if (this.#phase === 'accepting') this.#count(acceptor, this.#yes);
   }
 
-  /** The acceptor has refused the last request, or does not answer. */
+  /** Records that an acceptor rejected the current request or did not reply. */
   refused(acceptor: string): void {
     if (this.#phase === 'preparing' || this.#phase === 'accepting') {
       this.#count(acceptor, this.#no);

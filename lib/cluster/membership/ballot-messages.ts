@@ -1,15 +1,16 @@
 /**
- * The messages by which members agree on a layout, and the row that an acceptor keeps.
+ * Encoding of the Paxos messages for layout changes and of the acceptor's persistent state.
  *
- *   proposal  id (8) | varint length, layout | facts of each of its members, in its order
+ *   proposal  id (8) | varint length, layout | info of each member, in layout order
  *   ballot    varint round | node id (20)
  *   request   u8 1 | prepare: u8 1 | varint version | ballot
  *                    accept:  u8 2 | varint version | ballot | proposal
  *                    decided: u8 3 | varint version | proposal
- *   answer    u8 1 | u8 0 yes | u8 accepted, if 1: ballot | proposal
- *                    u8 1 no: varint round of what was promised instead
- *                    u8 2 the answerer knows newer layouts     u8 3 it lacks the asker's
- *   kept row  u8 1 | varint version | ballot promised | u8 accepted, if 1: ballot | proposal
+ *   reply     u8 1 | u8 0 yes | u8 accepted, if 1: ballot | proposal
+ *                    u8 1 no: varint round that was promised instead
+ *                    u8 2 the acceptor has a newer layout
+ *                    u8 3 the acceptor lacks the proposer's layout
+ *   state     u8 1 | varint version | ballot promised | u8 accepted, if 1: ballot | proposal
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -23,16 +24,16 @@ import { nodeIdBytes } from './identity.ts';
 
 export const proposalIdBytes = 8;
 
-/** A layout that a member proposes as the next one. */
+/** A proposed next layout. */
 export interface Proposal {
-  /** Random; tells this proposal from others. */
+  /** A random ID that identifies this proposal. */
   readonly id: Buffer;
   readonly layout: Layout;
   /** members[i].id === layout.members[i] */
   readonly members: readonly Member[];
 }
 
-/** `version`: the version of the layout to be agreed on. */
+/** A Paxos request. `version` is the layout version being agreed on. */
 export type BallotRequest =
   | { readonly kind: 'prepare'; readonly version: number; readonly ballot: Ballot }
   | { readonly kind: 'accept'; readonly version: number; readonly vote: Vote<Proposal> }
@@ -44,7 +45,7 @@ export type BallotAnswer =
   | { readonly kind: 'newer' }
   | { readonly kind: 'older' };
 
-/** The state of an acceptor, kept on its disk. */
+/** The acceptor state that is persisted on disk. */
 export interface BallotState extends Acceptor<Proposal> {
   readonly version: number;
 }
@@ -65,9 +66,12 @@ export function encodeRequest(request: BallotRequest): Buffer {
   return writer.done();
 }
 
-/** As all decoders here, throws a CodecError and copies from the bytes what it keeps. */
+/**
+ * Like all decoders in this file, throws a `CodecError` on malformed input and retains no reference
+ * to `bytes`.
+ */
 export function decodeRequest(bytes: Buffer): BallotRequest {
-  const reader = readerOf('the request of a ballot', bytes);
+  const reader = readerOf('a Paxos request', bytes);
   const kind = reader.byte();
   const version = reader.varint();
   const request = readRequest(reader, kind, version);
@@ -83,7 +87,7 @@ function readRequest(reader: ByteReader, kind: number, version: number): BallotR
     checkVersion(reader, vote.value, version);
     return { kind: 'accept', version, vote };
   }
-  if (kind !== requestKinds.decided) throw reader.error(`of kind ${kind} is not known`);
+  if (kind !== requestKinds.decided) throw reader.error(`has unknown type ${kind}`);
   const proposal = readProposal(reader);
   checkVersion(reader, proposal, version);
   return { kind: 'decided', version, proposal };
@@ -97,7 +101,7 @@ export function encodeAnswer(answer: BallotAnswer): Buffer {
 }
 
 export function decodeAnswer(bytes: Buffer): BallotAnswer {
-  const reader = readerOf('the answer in a ballot', bytes);
+  const reader = readerOf('a Paxos reply', bytes);
   const answer = readAnswer(reader, reader.byte());
   reader.finish();
   return answer;
@@ -108,7 +112,7 @@ function readAnswer(reader: ByteReader, kind: number): BallotAnswer {
   if (kind === answerKinds.no) return { kind: 'no', round: reader.varint() };
   if (kind === answerKinds.newer) return { kind: 'newer' };
   if (kind === answerKinds.older) return { kind: 'older' };
-  throw reader.error(`of kind ${kind} is not known`);
+  throw reader.error(`has unknown type ${kind}`);
 }
 
 export function encodeState({ version, promised, accepted }: BallotState): Buffer {
@@ -129,12 +133,12 @@ export function decodeState(bytes: Buffer): BallotState {
 function readerOf(noun: string, bytes: Buffer): ByteReader {
   const reader = new ByteReader(noun, bytes);
   const found = reader.byte();
-  if (found !== format) throw reader.error(`of format ${found} is not known`);
+  if (found !== format) throw reader.error(`has unknown format ${found}`);
   return reader;
 }
 
 function checkVersion(reader: ByteReader, { layout }: Proposal, version: number): void {
-  if (layout.version !== version) throw reader.error('is about another version');
+  if (layout.version !== version) throw reader.error('has a mismatched layout version');
 }
 
 function writeBallot(writer: ByteWriter, { round, node }: Ballot): void {
@@ -166,11 +170,14 @@ function readOptionalVote(reader: ByteReader): Vote<Proposal> | undefined {
 }
 
 function writeProposal(writer: ByteWriter, { id, layout, members }: Proposal): void {
-  assert(id.length === proposalIdBytes, 'a proposal has an id');
-  assert(members.length === layout.members.length, 'a proposal knows its members');
+  assert(id.length === proposalIdBytes, 'a proposal must have an 8-byte ID');
+  assert(
+    members.length === layout.members.length,
+    'a proposal must describe every member of its layout',
+  );
   writer.bytes(id).text(encodeLayout(layout));
   for (const [index, member] of members.entries()) {
-    assert(member.id === layout.members[index], 'members lie in the order of the layout');
+    assert(member.id === layout.members[index], 'members must be in layout order');
     writeFacts(writer, member);
   }
 }

@@ -1,12 +1,11 @@
 /**
- * How the members of a ring agree on its next layout, so that two operators on two sides of a split
- * cannot make two different ones (rule: layout agreement). There is one ballot for each version
- * number: the members of version v vote on v+1, a majority decides. Requests never wait for it.
+ * Agrees on the next ring layout with Paxos, so that operators on two sides of a network partition
+ * cannot create conflicting layouts (rule: layout agreement). A majority of the members of version
+ * v chooses version v+1. Client requests never wait for this.
  *
- * A member's promises and accepted proposals are on its disk before it answers, and stay there
- * after the decision, so a member that has forgotten the decision cannot vote against it. A member
- * that has accepted a proposal and hears of no decision completes the ballot itself, so a proposer
- * that dies leaves nothing undecided.
+ * Promises and votes are persisted before the reply and kept after the decision, so a member that
+ * loses the decision cannot vote against it. A member that has accepted a proposal and sees no
+ * decision completes the ballot itself, so a crashed proposer leaves nothing undecided.
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -35,21 +34,21 @@ import { ballotRow } from './ring-rows.ts';
 
 export interface BallotsOptions {
   readonly self: PeerId;
-  /** The newest layout; `busy` while two are active. */
+  /** Returns the newest layout. `busy` is true while a layout change is in progress. */
   current(): { readonly layout: Layout; readonly busy: boolean };
   /**
-   * The proposal is decided for the next version. Settles when it is on the disk; may be called
-   * twice.
+   * Called when a proposal is chosen as the next layout. Resolves once it is persisted. Must be
+   * idempotent.
    */
   decided(proposal: Proposal): Later<void>;
-  /** A peer knows newer layouts than this node. */
+  /** Called when a peer has a newer layout than this node. */
   behind(peer: PeerId): void;
-  /** A peer lacks this node's newest layout. */
+  /** Called when a peer lacks this node's newest layout. */
   ahead(peer: PeerId): void;
 }
 
 const finishAfterMs = 5000;
-/** A random delay, so that the members that accepted a proposal do not all complete it at once. */
+/** Jitter, so that the acceptors of an undecided proposal do not all try to complete it at once. */
 const finishSpreadMs = 2000;
 
 export class Ballots {
@@ -57,7 +56,7 @@ export class Ballots {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #options: BallotsOptions;
-  /** The promises and accepted proposal of this node; on the disk, or being written. */
+  /** This node's acceptor state, which is either on disk or being written. */
   #state: BallotState = { version: 0, ...freshAcceptor };
   #decided: Proposal | undefined;
   #proposing: Proposing | undefined;
@@ -71,7 +70,10 @@ export class Ballots {
     this.#options = options;
   }
 
-  /** Call it before `start`. Throws an IdentityError if the stored promises cannot be read. */
+  /**
+   * Loads the acceptor state. Call it before `start`. Throws an `IdentityError` if the state is
+   * unreadable.
+   */
   async restore(): Promise<void> {
     const state = await readKept(this.#store, ballotRow, decodeState, this.#system);
     if (state !== undefined) this.#state = state;
@@ -91,9 +93,9 @@ export class Ballots {
   }
 
   /**
-   * Settles with the proposal that is decided for the next version, which may be another member's
-   * (see its id), once it is adopted here. Fails with a RedisError: CLUSTERDOWN or ERR if nothing
-   * has happened, UNCERTAIN if it still may.
+   * Proposes the next layout. Resolves with the chosen proposal once this node has adopted it;
+   * compare its ID, because another member's may have won. Rejects with CLUSTERDOWN or ERR if
+   * nothing changed, or with UNCERTAIN if the proposal may still be chosen.
    */
   propose(proposal: Proposal): Deferred<Proposal> {
     const outcome = new Deferred<Proposal>();
@@ -102,7 +104,7 @@ export class Ballots {
     if (busy || isLate || this.#proposing !== undefined || !this.#isRunning) {
       outcome.fail(new RedisError(changeInProgress));
     } else if (!layout.members.includes(this.#options.self)) {
-      outcome.fail(new RedisError('ERR this node is no member of the ring'));
+      outcome.fail(new RedisError('ERR this node is not a member of the ring'));
     } else {
       outcome.follow(() => this.#agree(proposal, layout.members));
     }
@@ -131,7 +133,10 @@ export class Ballots {
     }
   }
 
-  /** Best effort: a member that misses this sees in pings that there is a newer layout. */
+  /**
+   * Broadcasts the decision, best effort. A member that misses it learns of the new layout from
+   * pings.
+   */
   #tell(decided: Proposal, before: readonly PeerId[]): void {
     const { version, members } = decided.layout;
     const body = encodeRequest({ kind: 'decided', version, proposal: decided });
@@ -146,7 +151,7 @@ export class Ballots {
   #hear(from: PeerId, body: Buffer): Later<Buffer> {
     const { layout } = this.#options.current();
     if (!layout.members.includes(from)) throw new RedisError(noMember);
-    if (!this.#isRunning) throw new RedisError('ERR this node takes no part in ballots');
+    if (!this.#isRunning) throw new RedisError('ERR this node is not voting on layout changes');
     const request = decodeRequest(body);
     if (request.kind !== 'decided') return after(this.#vote(from, request), encodeAnswer);
     if (request.version > layout.version + 1) this.#options.behind(from);
@@ -156,8 +161,8 @@ export class Ballots {
   }
 
   /**
-   * Adopts the decision if it is for the next version. An older one has been adopted already;
-   * before a newer one this node lacks a layout.
+   * Adopts the decision only if it is for the next version. An older one is already adopted, and a
+   * newer one needs the intervening layouts first.
    */
   #adopt(decided: Proposal): Later<void> {
     if (decided.layout.version !== this.#options.current().layout.version + 1) return undefined;
@@ -165,7 +170,7 @@ export class Ballots {
     return this.#options.decided(decided);
   }
 
-  /** Answers as an acceptor. */
+  /** Handles a prepare or accept request in the acceptor role. */
   #vote(from: PeerId, request: BallotRequest): Later<BallotAnswer> {
     const { version } = request;
     const { layout, busy } = this.#options.current();
@@ -182,7 +187,7 @@ export class Ballots {
   }
 
   #answer(request: BallotRequest): Later<BallotAnswer> {
-    assert(request.kind !== 'decided', 'a decision needs no vote');
+    assert(request.kind !== 'decided', 'a decision must not be voted on');
     const { version } = request;
     const acceptor = this.#acceptorOf(version);
     const isPrepare = request.kind === 'prepare';
@@ -199,7 +204,10 @@ export class Ballots {
     return this.#state.version === version ? this.#state : freshAcceptor;
   }
 
-  /** 'forgotten': this node knows only later decisions. */
+  /**
+   * Returns the decision for the proposal's version, if known. 'another' means that a different
+   * layout won, and 'forgotten' that this node has moved on to a later version.
+   */
   #decisionOf(wanted: Proposal): Proposal | 'another' | 'forgotten' | undefined {
     const { version } = wanted.layout;
     if (this.#decided?.layout.version === version) return this.#decided;
@@ -209,7 +217,7 @@ export class Ballots {
     return encodeLayout(layout).equals(encodeLayout(wanted.layout)) ? wanted : 'another';
   }
 
-  /** The proposal that this node has accepted and that is not decided. */
+  /** Returns the proposal that this node has accepted but that is still undecided, if any. */
   #open(): Proposal | undefined {
     const { version, accepted } = this.#state;
     const isOpen = version === this.#options.current().layout.version + 1;
@@ -223,7 +231,7 @@ export class Ballots {
       this.#finishTimer = undefined;
       const open = this.#open();
       if (open === undefined) return;
-      log.notice('completes a change of the ring', { version: open.layout.version });
+      log.notice('completing an interrupted layout change', { version: open.layout.version });
       const again = (): void => this.#finishLater();
       this.propose(open).listen(again, again);
     });

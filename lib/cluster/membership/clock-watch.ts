@@ -1,8 +1,8 @@
 /**
- * Compares the wall clock of this node with those of the others. A write that is named by a clock
- * far ahead would win over later ones, and outlive a FLUSHALL, long after the clock was right again
- * (rule: bounded clocks). So a node whose clock is more than a second from the median takes no
- * writes. Of two clocks no node can say which one is right: both nodes warn, and go on.
+ * Detects clock skew between this node and its peers. A write timestamped by a clock that is far
+ * ahead would win over later writes and survive a FLUSHALL long after the clock was corrected
+ * (rule: bounded clocks). A node whose clock is more than a second from the median therefore
+ * rejects writes. With only two nodes there is no majority, so both log a warning and continue.
  */
 import type { Log } from '../../base/runtime/ports.ts';
 import type { Refusal } from './standing.ts';
@@ -10,15 +10,15 @@ import type { Refusal } from './standing.ts';
 export const clockErrorMaxMs = 1000;
 
 /**
- * How far this node's clock is ahead of the median of all, its own included. `offsetsMs`: how far
- * it is ahead of each other one. Between two medians the nearer one counts.
+ * Returns how far this node's clock is ahead of the median of all clocks, including its own.
+ * `offsetsMs` holds its lead over each peer. With two medians, the nearer one is used.
  */
 export function clockErrorMs(offsetsMs: readonly number[]): number {
   const [low, high] = medians([0, ...offsetsMs]);
   return low > 0 ? low : Math.min(high, 0);
 }
 
-/** The same number twice, unless there is an even number of values. */
+/** Returns the lower and upper median, which are equal for an odd number of values. */
 export function medians(values: readonly number[]): readonly [low: number, high: number] {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = (sorted.length - 1) / 2;
@@ -34,29 +34,32 @@ export class ClockWatch {
     this.#log = log;
   }
 
-  /** Why this node takes no writes, if its clock is wrong. */
+  /** The error returned for writes while this node's clock is wrong. */
   get refusal(): Refusal | undefined {
     return this.#refusal;
   }
 
-  /** `offsetsMs`: how far this node's clock is ahead of each other one that answers. */
+  /**
+   * Re-evaluates the skew. `offsetsMs` holds this node's lead over the clock of each reachable
+   * peer.
+   */
   look(offsetsMs: readonly number[]): void {
     const [offsetMs = 0] = offsetsMs;
     const areTwo = offsetsMs.length === 1;
     const isApart = areTwo && Math.abs(offsetMs) > clockErrorMaxMs;
     if (isApart && !this.#areTwoApart) {
-      this.#log.warning('the clocks of this node and the other one differ: one is wrong', {
+      this.#log.warning('the clocks of this node and its only reachable peer differ; check both', {
         aheadMs: offsetMs,
       });
     }
     this.#areTwoApart = isApart;
-    // A clock that was found wrong stays so until it agrees with the one that is left.
+    // With one peer left, a clock already judged wrong stays so until it agrees with that peer's.
     if (isApart) return;
     const errorMs = clockErrorMs(offsetsMs);
     if (Math.abs(errorMs) > clockErrorMaxMs) this.#refuse(errorMs);
     else if (this.#refusal !== undefined) {
       this.#refusal = undefined;
-      this.#log.notice('the clock of this node is right again: it takes writes', {});
+      this.#log.notice('the clock of this node is correct again; accepting writes', {});
     }
   }
 
@@ -71,8 +74,8 @@ export class ClockWatch {
     this.#refusal = {
       of: 'writes',
       text:
-        `CLUSTERDOWN the clock of this node is ${seconds} s ${where} ` +
-        'those of the others: it takes no writes until that is right',
+        `CLUSTERDOWN the clock of this node is ${seconds} s ${where} the other members; ` +
+        'writes are refused until it is corrected',
     };
   }
 }

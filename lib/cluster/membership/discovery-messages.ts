@@ -38,7 +38,7 @@ export function encodeDiscoveryRequest({ isProposal, address }: DiscoveryRequest
   return writeAddress(new ByteWriter(64).byte(format).byte(Number(isProposal)), address).done();
 }
 
-/** Throws a CodecError. */
+/** Throws a `CodecError` if the request is malformed. */
 export function decodeDiscoveryRequest(bytes: Buffer): DiscoveryRequest {
   const reader = readerOf('a discovery request', bytes);
   const request = { isProposal: reader.byte() !== 0, address: readAddress(reader) };
@@ -54,7 +54,7 @@ export function encodeDiscoveryReply({ isAvailable, contacts }: DiscoveryReply):
   return writer.done();
 }
 
-/** Throws a CodecError. */
+/** Throws a `CodecError` if the reply is malformed. */
 export function decodeDiscoveryReply(bytes: Buffer): DiscoveryReply {
   const reader = readerOf('a discovery reply', bytes);
   const isAvailable = reader.byte() !== 0;

@@ -1,15 +1,15 @@
 /**
- * Remembers how far the disk of each member was, to notice when it has gone back: a restored
- * backup, or a log that lost its end. Batches on a disk are numbered, and every ping says with
- * which batch the sender's process began and up to which one its disk is synced.
+ * Detects when a member's disk has been rolled back, for example by a restored backup or a
+ * truncated log. Storage batches are numbered, and every ping reports the sender's last batch at
+ * startup and its last synced batch.
  *
- * A disk that lacks a moment misses writes that other owners have; anti-entropy repairs that. A
- * disk that lacks more than `lastEchoMs` may hold values that were deleted since and forgotten by
- * all owners (replication/antientropy/reaper.ts). They would look like writes that the others have missed. So
- * its node must fill itself anew before it counts as an owner.
+ * A short rollback only loses writes that other owners still have, and anti-entropy repairs it. A
+ * disk rolled back by more than `lastEchoMs` may contain deleted values whose tombstones all owners
+ * have since purged (replication/antientropy/reaper.ts). These would look like missed writes and be
+ * resurrected, so the node must rebuild before it serves as an owner.
  *
- * This holds only if the earlier process is gone; while it lives, the new one runs on a copy of its
- * directory (twins.ts). The memory ends with this process.
+ * This applies only if the previous process has exited. Otherwise the new one is a clone running on
+ * a copy of its directory (twins.ts). The history is kept in memory only.
  */
 import { lastEchoMs } from '../transport/limits.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -17,9 +17,9 @@ import type { PeerId } from '../transport/transport.ts';
 export interface DiskState {
   /** The boot nonce of the process. */
   readonly nonce: number;
-  /** The last batch that it found on its disk. */
+  /** The last batch on disk when the process started. */
   readonly opened: number;
-  /** The last batch that is synced now; 0: none since it began. */
+  /** The last synced batch, or 0 if the process has not synced any yet. */
   readonly synced: number;
 }
 
@@ -31,11 +31,14 @@ interface Mark {
 interface Known {
   readonly nonce: number;
   readonly opened: number;
-  /** The last batch that was synced long before the process was last heard from. */
+  /**
+   * The last batch that was synced well before the latest ping. A restarted node must still have
+   * it.
+   */
   settled: number;
-  /** What it has synced later, oldest first. */
+  /** More recent sync positions, oldest first. */
   readonly marks: Mark[];
-  /** When the link to the process was lost, if the process has not been heard since. */
+  /** When the link to the process was lost. Undefined if it has been heard from since. */
   goneAtMs: number | undefined;
 }
 
@@ -45,8 +48,9 @@ export class DiskMemory {
   readonly #peers = new Map<PeerId, Known>();
 
   /**
-   * False if the disk has gone back; the node must fill itself anew. `isEmptied`: this process has
-   * deleted what it found. `sentAfterMs`: a moment at which the peer had not said this yet.
+   * Returns false if the peer's disk was rolled back, so that it must rebuild. `isWiped` means that
+   * its process has discarded the data it found. `sentAfterMs` is a lower bound on when the ping
+   * was sent.
    */
   accepts(
     peer: PeerId,
@@ -58,27 +62,31 @@ export class DiskMemory {
     const { nonce, opened, synced } = disk;
     const known = this.#peers.get(peer);
     if (known?.nonce === nonce) {
-      // The last pings of a dead process may be read after the end of its link.
+      // A dead process's last pings may be read after its link has closed.
       if (sentAfterMs > (known.goneAtMs ?? 0)) known.goneAtMs = undefined;
       note(known, synced, nowMs);
       return true;
     }
     const before = known?.settled ?? 0;
     if (opened < before && !isEmptied) return known?.goneAtMs === undefined;
-    // A disk that is being filled anew counts on from its copy, which must not be taken again.
+    // A rebuilding node continues the batch numbers of the stale copy, and that copy must not be
+    // accepted if it is restored again.
     const settled = Math.min(before, opened + 1);
     this.#peers.set(peer, { nonce, opened, settled, marks: [], goneAtMs: undefined });
     return true;
   }
 
-  /** The link to the process of this peer is lost or silent. */
+  /** Records that the link to the peer has closed or gone silent. */
   gone(peer: PeerId, nowMs: number): void {
     const known = this.#peers.get(peer);
     if (known !== undefined) known.goneAtMs = nowMs;
   }
 }
 
-/** The first batch that a process syncs comes after all that it found. */
+/**
+ * Records a sync position. Once a process has synced any batch, everything it found at startup is
+ * durable too.
+ */
 function note(known: Known, synced: number, nowMs: number): void {
   const { marks, opened } = known;
   if (synced > 0) known.settled = Math.max(known.settled, opened);

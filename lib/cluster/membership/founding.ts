@@ -1,12 +1,10 @@
 /**
- * Finds the ring of a node at its start. The node remembers one; or it founds a ring of its own, if
- * it has neither data nor seeds; or it founds one with its seeds or joins theirs. A directory with
- * data but no readable identity is refused, because a new ring would make all its records
- * unreachable.
+ * Determines at startup which ring this node belongs to. A data directory with records but no
+ * readable identity is rejected, because creating a new ring would make those records unreachable.
  *
- *   remembers nothing, no seeds   a ring of one
- *   remembers nothing, seeds      an id of its own, synced; then `gathering.ts`
- *   remembers a ring              `keeper.ts`; seeds are only more addresses
+ *   no stored ring, no seeds   create a single-node ring
+ *   no stored ring, seeds      persist a node ID, then create or join a ring (`gathering.ts`)
+ *   stored ring                rejoin it (`keeper.ts`); seeds are only extra addresses
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -58,28 +56,29 @@ import type { Refusal } from './standing.ts';
 import { Topology } from './topology.ts';
 
 const replacing =
-  "A member of a ring can start with an empty directory, its 'node-name' and 'seeds': " +
-  'the other owners fill it';
+  'To rebuild a ring member from the other replicas, start it with an empty directory, ' +
+  "its 'node-name' and 'seeds'";
 
 export interface FoundingOptions {
   readonly settings: RingSettings;
   readonly isGiven: (directive: string) => boolean;
   readonly seeds: readonly PeerAddress[];
   readonly bootstrap: boolean;
-  /** The minimum number of founding members; 0 if unset. Implies `bootstrap`. */
+  /** Minimum number of initial members, or 0 if unset. Implies `bootstrap`. */
   readonly expectedNodes: number;
-  /** Name or id of the dead member to replace; empty: none. */
+  /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
-  /** A storage that has lost its identity is read with the spare one. */
+  /** If true, a store that has lost its identity is opened with the backup copy. */
   readonly salvage: boolean;
   /**
-   * How long a new ring of one waits before it serves. A member whose disk is not there founds one
-   * too, and what it acknowledged until the others have told it so would be lost.
+   * How long a new single-node ring waits before serving. A member whose disk is missing also
+   * creates such a ring, and any writes it acknowledged before its old peers contact it would be
+   * lost.
    */
   readonly listenMs: number;
   /**
-   * The facts of this node. An empty name stands for the first digits of its id, an empty host for
-   * the one by which others reach it, peer port 0 for the one that the transport listens on.
+   * This node's member info. An empty name defaults to a prefix of the node ID, an empty host to
+   * the address at which peers reach it, and peer port 0 to the transport's listening port.
    */
   readonly facts: MemberFacts;
 }
@@ -90,7 +89,10 @@ export interface FoundingPorts {
   readonly transport: Transport;
 }
 
-/** The ring of this node, where its members are, and the keeper of its membership. */
+/**
+ * The result of bootstrapping: the ring's topology, its members' addresses and the connector that
+ * dials them.
+ */
 export interface Belonging {
   readonly topology: Topology;
   readonly addresses: Addresses;
@@ -103,10 +105,13 @@ const resolvePeriodMs = 5000;
 const waitLogMs = 10_000;
 const joinTimeoutMs = 2000;
 
-/** Else a write would be acknowledged by a node that gives up what it has. */
+/** Writes are rejected while joining, because the node is about to discard its data. */
 const joins: Refusal = { of: 'writes', text: 'LOADING this node is joining a ring' };
 
-/** Finds the ring after the store was opened, then takes part in it until `stop`. */
+/**
+ * Creates, joins or rejoins a ring once the store is open, and maintains the membership until
+ * `stop`.
+ */
 export class Founding {
   readonly #store: Store;
   readonly #ports: FoundingPorts;
@@ -127,7 +132,10 @@ export class Founding {
     this.#spare = new SpareIdentity(ports.files, ports.system);
   }
 
-  /** Fails with an IdentityError if only the operator can help. May wait for other nodes. */
+  /**
+   * Resolves once this node has a ring, which may require waiting for other nodes. Rejects with an
+   * `IdentityError` if the operator must intervene.
+   */
   async establish(report: OpenReport): Promise<Belonging> {
     const belonging = await this.#find(report);
     await this.#spare.follow(belonging.topology);
@@ -136,8 +144,8 @@ export class Founding {
 
   async #find(report: OpenReport): Promise<Belonging> {
     const { settings, isGiven } = this.#options;
-    // The store's own first batch goes to the disk at once: an empty node that misses one after a
-    // power cut could not tell whether that was all it had.
+    // Sync the store's initial batch immediately. If a power failure lost it, an empty node could
+    // not tell whether it had also lost data.
     this.#store.sync().listen(nothing, nothing);
     const memory = await this.#remember();
     const { identity, ring } = memory;
@@ -155,7 +163,9 @@ export class Founding {
       throw new IdentityError("'bootstrap-expect' needs 'seeds' to find the other nodes");
     }
     if (this.#options.replace === '') return this.#foundAlone();
-    throw new IdentityError("'replace-node' needs seeds: members of the ring to join");
+    throw new IdentityError(
+      "'replace-node' needs seeds: set 'seeds' to members of the ring to join",
+    );
   }
 
   async #remember(): Promise<Memory> {
@@ -174,17 +184,17 @@ export class Founding {
     return new IdentityError(salvage ? what : `${what}, or keep what can be read ('salvage yes')`);
   }
 
-  /** What an empty node refuses from the moment at which it begins to join another ring. */
+  /** The error returned for writes once this empty node has started to join another ring. */
   get refusal(): Refusal | undefined {
     return this.#isJoining ? joins : undefined;
   }
 
   /**
-   * Joins the ring of the member at that address with this empty node: forgets its own ring, so
-   * that the next process joins. If it fails with a RedisError, nothing has changed.
+   * Moves this empty node to the ring of the member at `address`. It deletes its stored ring, so
+   * that it joins on the next start. If this rejects with a `RedisError`, nothing has changed.
    */
   async joinAnother(address: PeerAddress): Promise<void> {
-    if (this.#isJoining) throw new RedisError('ERR this node is joining a ring already');
+    if (this.#isJoining) throw new RedisError('ERR this node is already joining a ring');
     this.#isJoining = true;
     try {
       await this.#store.settled();
@@ -197,14 +207,15 @@ export class Founding {
 
   async #leaveFor(address: PeerAddress): Promise<void> {
     const { topology } = this.#belonging ?? {};
-    assert(topology !== undefined, 'a node that takes commands has a ring');
-    if (!topology.isAlone) throw new RedisError('ERR this node is a member of a ring already');
+    assert(topology !== undefined, 'a node that accepts commands must have a ring');
+    if (!topology.isAlone) throw new RedisError('ERR this node is already a member of a ring');
     await emptied(this.#store, this.#ports.system, topology.identity.databases);
     const name = nameOfAddress(address);
     const isOwn = name === nameOfAddress({ host: this.#ownHost, port: this.#ports.transport.port });
     if (isOwn) throw new RedisError(`ERR ${name} is this node`);
     const peer = await this.#introductions.find(address, this.#ports.system);
-    if (peer === undefined) throw new RedisError(`ERR no node of this cluster-name at ${name}`);
+    if (peer === undefined)
+      throw new RedisError(`ERR no node with this cluster-name is reachable at ${name}`);
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
     const facts = this.#factsOf(topology.selfId);
@@ -232,7 +243,7 @@ export class Founding {
     return this.#ports.transport.call(peer, membershipKinds.join, body, joinTimeoutMs);
   }
 
-  /** May be called twice. Waiting for a ring ends without an answer. */
+  /** Idempotent. If `establish` is still waiting for a ring, it is left unresolved. */
   stop(): void {
     for (const timer of this.#timers.splice(0)) timer.cancel();
   }
@@ -249,7 +260,10 @@ export class Founding {
     return belonging;
   }
 
-  /** Makes the table of a ring of one, which the first version did not store. */
+  /**
+   * Creates and stores the table of a single-node ring. The oldest directory format has no such
+   * table.
+   */
   async #upgrade(identity: Identity): Promise<RingTable> {
     const id = identity.nodeId.toString('hex');
     const { host, ...facts } = this.#factsOf(id);
@@ -310,7 +324,7 @@ export class Founding {
     return this.#start(belonging);
   }
 
-  /** The keeper inherits the `dialled` addresses, and drops those that it does not need. */
+  /** The connector inherits the `dialled` addresses and drops any that it does not need. */
   #keep(membership: RingMembership, dialled: readonly PeerAddress[]): Belonging {
     const belonging = this.#belong(membership);
     belonging.keeper.setSeeds(dialled);
@@ -330,7 +344,7 @@ export class Founding {
     const topology = new Topology(this.#store, system, membership);
     assert(
       topology.members.some(({ id }) => id === topology.selfId),
-      'a node is a member of its ring',
+      'a node must be a member of its own ring',
     );
     const addresses = new Addresses(topology);
     const keeper = new Keeper(this.#ports, topology, addresses, {
@@ -364,23 +378,26 @@ export class Founding {
   }
 }
 
-/** How long the removal of what is deleted is waited for. */
+/** Maximum time to wait for deleted records to be purged. */
 const removalMs = 10_000;
 const pollMs = 50;
 
 const whatElse = "or start it with an empty 'dir' and with seeds";
 
 /**
- * Whether a node has nothing to lose, so that it may give up its ring for another one. What was
- * deleted or flushed leaves the storage within seconds.
- * Settles once the storage is empty; fails with a RedisError that says what is in the way. */
+ * Waits until the store is empty, so that the node can switch rings without losing data. Deleted
+ * and flushed records are purged within seconds. Rejects with a `RedisError` if live data remains
+ * or purging takes too long.
+ */
 async function emptied(store: Store, system: System, databases: number): Promise<void> {
   const { clock, timers } = system;
   const untilMs = clock.monotonicMs() + removalMs;
   while (store.records > 0) {
     refuseIfInUse(store, databases);
     if (clock.monotonicMs() > untilMs) {
-      throw new RedisError(`ERR node is not empty yet: wait for what was deleted, ${whatElse}`);
+      throw new RedisError(
+        `ERR node is not empty yet: wait for deleted keys to be purged, ${whatElse}`,
+      );
     }
     await pause(timers, pollMs);
   }

@@ -1,20 +1,20 @@
 /**
- * An empty node among its seeds, until it has a ring. One with `bootstrap` founds when every other
- * seed has just answered that it is empty too; of several such nodes the smallest id does it. All
- * others wait for its offer. If a seed is in a ring already, this node asks it for admission until
- * a member offers the ring.
+ * The startup phase in which an empty node contacts its seeds until it has a ring. A node with
+ * `bootstrap` creates the ring once all other seeds have just confirmed that they are empty too. If
+ * several nodes have `bootstrap`, the lowest ID does so and the rest wait for its offer. If a seed
+ * already has a ring, this node asks to join until a member offers it that ring.
  *
  * With DNS names or `bootstrap-expect`, nodes may start from different lists, so they also exchange
- * the addresses they know. The founder's last round is then a proposal: each member stores the
+ * the addresses they know. The creator's last round is then a proposal: each member stores the
  * proposer's address before it replies, and reports it to every later proposer, which must reach
  * that node first. Two proposers with a common member thus meet, and only one creates a ring.
  *
- * The founder decides by writing the ring to its own disk. Only then does it offer the ring to the
- * members, until all have it (`keeper.ts`), however often nodes crash. A node accepts an offer if
- * it is empty, is not founding a ring itself, and has no contradicting configuration; it answers
- * once the ring is on its disk.
+ * The creator commits by writing the ring to its own disk. Only then does it offer the ring,
+ * retrying across crashes until all members have it (`keeper.ts`). A node accepts an offer if it is
+ * empty, is not creating a ring itself and has no conflicting configuration. It replies once the
+ * ring is on its disk.
  *
- * Invariant: a node belongs to one ring, the first one that it stored.
+ * Invariant: a node belongs only to the first ring that it stored.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
@@ -53,12 +53,14 @@ export interface GatheringOptions extends SeedsOptions {
   readonly isGiven: (directive: string) => boolean;
   readonly transport: Pick<Transport, 'dial' | 'forget'>;
   facts(): MemberFacts;
-  /** Name or id of the dead member whose place to take; empty: none. */
+  /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
-  /** Asks a peer for its introduction; settles after `heard`. */
+  /**
+   * Exchanges introductions with a peer. Resolves after `onIntroduction` has processed the reply.
+   */
   ask(peer: PeerId): Deferred<void>;
   discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply>;
-  /** Asks a member to admit this node. Fails with the member's reason, a RESP error text. */
+  /** Asks a member to admit this node. Rejects with the member's RESP error if it refuses. */
   join(peer: PeerId, request: JoinRequest): Deferred<unknown>;
 }
 
@@ -69,7 +71,7 @@ interface Choice {
 }
 
 export class Gathering implements Phase {
-  /** Settles with the ring of this node, once that is on its disk. */
+  /** Resolves with this node's ring once it is persisted. */
   readonly done = new Deferred<RingMembership>();
   readonly #store: Store;
   readonly #system: System;
@@ -77,9 +79,9 @@ export class Gathering implements Phase {
   readonly #id: PeerId;
   readonly #seeds: Seeds;
   #asking = false;
-  /** The ring being stored; from then on no other is accepted. */
+  /** The ring being persisted. Once this is set, no other ring is accepted. */
   #chosen: Choice | undefined;
-  /** The latest reason for a refusal. */
+  /** The reason why the most recent join request or offer was rejected. */
   #refused = '';
 
   constructor(store: Store, system: System, options: GatheringOptions) {
@@ -103,7 +105,7 @@ export class Gathering implements Phase {
     for (const address of this.#seeds.addresses) transport.dial(address);
   }
 
-  /** Asks all seeds again, because a seed that was empty may be in a ring by now. */
+  /** Polls all seeds again, because a seed that was empty may have joined a ring since. */
   refresh(): void {
     if (this.#asking || this.#chosen !== undefined) return;
     const peers = this.#seeds.peers();
@@ -130,7 +132,7 @@ export class Gathering implements Phase {
     }
   }
 
-  /** Resolves to false if the peer cannot be a founding member at the moment. */
+  /** Resolves to false if the peer cannot currently be an initial member of a new ring. */
   #poll(peer: PeerId, isProposal: boolean): Deferred<boolean> {
     return this.#options.ask(peer).then((): Later<boolean> => {
       if (!this.#seeds.needsDiscovery) return true;
@@ -159,7 +161,8 @@ export class Gathering implements Phase {
 
   connected(peer: PeerId, address: PeerAddress): void {
     this.#seeds.connected(peer, address);
-    // An earlier introduction over the peer's own link must not make the next one look old.
+    // Discard any introduction received over the peer's own link, so that the next one counts as
+    // new.
     this.#seeds.forget(peer);
   }
 
@@ -169,7 +172,7 @@ export class Gathering implements Phase {
     this.updateAddresses();
   }
 
-  /** What is missing, for the log. */
+  /** Lists the conditions that this node is still waiting for, for logging. */
   waitingFor(): readonly string[] {
     const missing = this.#seeds.missing();
     return this.#refused === '' ? missing : [...missing, this.#refused];
@@ -191,7 +194,11 @@ export class Gathering implements Phase {
     const isNews = this.#seeds.note(peer, introduction);
     const { ring } = introduction;
     if (ring?.removedYou === true) {
-      this.done.fail(new IdentityError('this node was removed from its ring: start it empty'));
+      this.done.fail(
+        new IdentityError(
+          'this node was removed from its ring: restart it with an empty data directory',
+        ),
+      );
       return;
     }
     if (ring !== undefined && !ring.listsYou && this.#seeds.has(peer)) {
@@ -223,7 +230,10 @@ export class Gathering implements Phase {
     throw new RedisError('BUSY this node has no ring yet');
   }
 
-  /** An error in this node's configuration ends the waiting; a reason that may pass does not. */
+  /**
+   * Asks a member for admission. A configuration error aborts startup, while transient errors are
+   * retried.
+   */
   #join(peer: PeerId): void {
     if (this.#chosen !== undefined) return;
     const { settings, isGiven, replace } = this.#options;
@@ -237,11 +247,11 @@ export class Gathering implements Phase {
       if (!(error instanceof PeerError) || error.code !== 'refused') return;
       const reason = withoutPrefix(error.message);
       if (isRefusedWith(error, 'generic')) this.done.fail(new IdentityError(reason));
-      else this.#complain('the ring does not let this node in yet', reason, peer);
+      else this.#complain('the ring cannot admit this node yet', reason, peer);
     });
   }
 
-  /** Refuses the offer with a text that appears in both logs. */
+  /** Throws if the offer is invalid. Both nodes log the reason. */
   #refuseFaulty(offer: RingMembership, from: PeerId): void {
     try {
       const fault = this.#faultOf(offer, from);
@@ -250,12 +260,12 @@ export class Gathering implements Phase {
     } catch (error) {
       if (!(error instanceof IdentityError)) throw error;
       const { message: reason } = error;
-      this.#complain('the offer of a ring was refused', reason, from);
+      this.#complain('rejected an offer to join a ring', reason, from);
       throw new RedisError(`ERR ${reason}`);
     }
   }
 
-  /** Logs a reason once, because offers come every second. */
+  /** Logs a reason only when it changes, because offers are repeated every second. */
   #complain(message: string, reason: string, from: PeerId): void {
     if (this.#refused === reason) return;
     this.#refused = reason;
@@ -267,10 +277,11 @@ export class Gathering implements Phase {
     if (!identity.nodeId.equals(this.#options.nodeId)) return 'the offer is for another node';
     if (!layout.members.includes(this.#id)) return 'the ring does not list this node';
     if (!layout.members.includes(from)) return 'the ring does not list the node that offers it';
-    if (layout.partitions !== identity.partitions) return 'the layout has other partitions';
+    if (layout.partitions !== identity.partitions)
+      return 'the layout has a different number of partitions';
     const n = Math.min(identity.n, layout.members.length);
-    if (layout.n !== n) return 'the layout has another N';
-    return layout.removed.includes(this.#id) ? 'the ring has given this node up' : undefined;
+    if (layout.n !== n) return 'the layout has a different replication factor N';
+    return layout.removed.includes(this.#id) ? 'this node was removed from the ring' : undefined;
   }
 
   #mayFound(): boolean {
@@ -300,7 +311,7 @@ export class Gathering implements Phase {
     );
   }
 
-  /** The only place where this node enters a ring. */
+  /** Commits to a ring and persists it. Both creating and joining go through this method. */
   #choose(offer: RingMembership, tag: Buffer): Deferred<RingMembership> {
     if (this.#chosen !== undefined) return this.#chosen.written;
     const written = rememberRing(this.#store, offer, this.#system).then(() => offer);

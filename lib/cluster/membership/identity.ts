@@ -1,34 +1,34 @@
 /**
- * The identity of this node and its ring, as stored. What belongs to the layout (ring key,
- * partitions, N, the ring's name) is fixed when the ring is founded: a configuration
- * that contradicts it is refused. The number of databases can change (server/node/database-count.ts).
+ * The stored identity of this node and its ring. The ring key, partition count, N and cluster name
+ * are fixed when the ring is created, and a conflicting configuration is rejected. The number of
+ * databases can change (server/node/database-count.ts).
  *
- *   stored form = u8 version 1 | node id (20) | ring key (32) | partitions u32 | databases u16 |
- *                 n u8 | cluster name (UTF-8)
+ *   identity = u8 version 1 | node id (20) | ring key (32) | partitions u32 | databases u16 |
+ *              n u8 | cluster name (UTF-8)
  */
 export const nodeIdBytes = 20;
 export const ringKeyBytes = 32;
 const identityVersion = 1;
 const fixedBytes = 1 + nodeIdBytes + ringKeyBytes + 4 + 2 + 1;
 
-/** The directives that belong to the ring. Part of the wire format: append only. */
+/** Ring-wide configuration directives. Their order is part of the wire format: append only. */
 export const ringDirectives = ['cluster-name', 'partitions', 'databases', 'quorum'] as const;
 
 export interface RingSettings {
   readonly clusterName: string;
   readonly partitions: number;
   readonly databases: number;
-  /** N as configured; the members cap it. */
+  /** The configured replication factor. The effective N is capped by the number of members. */
   readonly n: number;
 }
 
 export interface Identity extends RingSettings {
   readonly nodeId: Buffer;
-  /** Keys the hashes and MACs of the ring. */
+  /** The secret key for the ring's hashes and MACs. */
   readonly ringKey: Buffer;
 }
 
-/** An error that only the operator can resolve; the message says what is wrong. */
+/** A problem with the node's identity or ring configuration that requires operator action. */
 export class IdentityError extends Error {
   constructor(message: string) {
     super(message);
@@ -53,8 +53,8 @@ export function encodeIdentity(identity: Identity): Buffer {
 export function decodeIdentity(bytes: Buffer): Identity {
   if (bytes[0] !== identityVersion || bytes.length < fixedBytes) {
     throw new IdentityError(
-      `the identity of this node has format ${bytes[0] ?? 'none'}, ` +
-        `this version knows ${identityVersion}`,
+      `the identity of this node has format ${bytes[0] ?? 'none'}, but this version ` +
+        `supports only ${identityVersion}`,
     );
   }
   const keyAt = 1 + nodeIdBytes;
@@ -84,7 +84,7 @@ export function checkAgainst(
     if (ring !== configured && isGiven(directive)) {
       const what = directive === 'quorum' ? 'N of quorum' : directive;
       throw new IdentityError(
-        `${what} is ${configured} in the configuration, but this ring was founded with ${ring}`,
+        `${what} is ${configured} in the configuration, but this ring was created with ${ring}`,
       );
     }
   }

@@ -1,14 +1,14 @@
 /**
- * The messages by which nodes introduce themselves, offer a ring, and ask to join one.
+ * Encoding of the messages with which nodes introduce themselves, offer a ring and ask to join one.
  *
- *   introduction  u8 2 | u8 flags | facts | ring tag (8) if it is in a ring | text: the member at
- *                 whose address the other one was found | text: the host by which it was found
- *   offer         u8 2 | varint length | identity, with the node id of its receiver | ring
- *   join          u8 2 | id (20) | facts | settings: text, varints partitions, databases, n
- *                 | u8 which of them are given; 128: it knows collections
- *                 | text: the member to be replaced
+ *   introduction  u8 2 | u8 flags | member info | ring tag (8) if the sender has a ring |
+ *                 text: member expected at the receiver's address | text: host that was dialled
+ *   offer         u8 2 | varint length | identity, with the receiver's node id | ring
+ *   join          u8 2 | id (20) | member info | settings: text, varints partitions, databases, n
+ *                 | u8 bitmask of explicit settings, plus 128 if collections are supported
+ *                 | text: the member to replace
  *
- * The ring tag tells rings apart without telling their keys.
+ * The ring tag identifies a ring without revealing its key.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -26,39 +26,41 @@ import type { RingMembership } from './ring-rows.ts';
 import { decodeRing, encodeRing } from './ring-table.ts';
 
 export interface Introduction {
-  /** An empty host stands for the address by which the node was reached. */
+  /** An empty host means the address at which the sender was reached. */
   readonly facts: MemberFacts;
-  /** Whether the node would found a ring. */
+  /** True if the sender is configured to create a ring. */
   readonly bootstrap: boolean;
-  /** undefined: the node is empty. */
+  /** Undefined if the sender has no ring yet. */
   readonly ring: RingStanding | undefined;
   /**
-   * The name of the member that should be at the address where the receiver was found; empty if it
-   * is the receiver itself.
+   * Name of the member that the sender expected at the receiver's address. Empty if there is no
+   * such conflict.
    */
   readonly foundAt: string;
-  /** The host by which the receiver was dialled, which it may not know itself; or empty. */
+  /**
+   * The host that the sender dialled, which the receiver may not know itself. Empty if it did not
+   * dial.
+   */
   readonly yourHost: string;
 }
 
 interface RingStanding {
   readonly tag: Buffer;
-  /** The receiver is a member. */
+  /** True if the receiver is a member of the sender's ring. */
   readonly listsYou: boolean;
-  /** The receiver was a member and has been given up. */
+  /** True if the receiver has been removed from the sender's ring. */
   readonly removedYou: boolean;
 }
 
-/** The request of a node that wants to join. */
 export interface JoinRequest {
   readonly id: PeerId;
   readonly facts: MemberFacts;
   readonly settings: RingSettings;
-  /** The directives that its configuration sets explicitly. */
+  /** The ring directives that the joining node's configuration sets explicitly. */
   readonly given: readonly string[];
-  /** Name or id of the dead member to replace; empty: none. */
+  /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
-  /** False: it is of the first release, or a member of that release has passed the request on. */
+  /** False if the joining node, or a member that forwarded its request, runs release 5394cea. */
   readonly knowsCollections: boolean;
 }
 
@@ -86,7 +88,7 @@ export function encodeIntroduction(said: Introduction): Buffer {
   return writer.text(Buffer.from(foundAt)).text(Buffer.from(yourHost)).done();
 }
 
-/** Throws a CodecError. Shares no memory with the bytes. */
+/** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
 export function decodeIntroduction(bytes: Buffer): Introduction {
   const reader = new ByteReader('an introduction', bytes);
   checkFormat(reader);
@@ -111,9 +113,12 @@ export function encodeOffer({ identity, ring }: RingMembership): Buffer {
   return new ByteWriter(who.length + what.length + 8).byte(format).text(who).bytes(what).done();
 }
 
-/** Throws a CodecError or an IdentityError. The result has views of the bytes. */
+/**
+ * Throws a `CodecError` or `IdentityError` on malformed input. The result contains views of
+ * `bytes`.
+ */
 export function decodeOffer(bytes: Buffer): RingMembership {
-  const reader = new ByteReader('an offer', bytes);
+  const reader = new ByteReader('a ring offer', bytes);
   checkFormat(reader);
   const identity = decodeIdentity(reader.bytes(reader.varint()));
   return { identity, ring: decodeRing(reader.rest()) };
@@ -135,9 +140,9 @@ export function encodeJoin(request: JoinRequest): Buffer {
     .done();
 }
 
-/** Throws a CodecError. */
+/** Throws a `CodecError` on malformed input. */
 export function decodeJoin(bytes: Buffer): JoinRequest {
-  const reader = new ByteReader('a request to join', bytes);
+  const reader = new ByteReader('a join request', bytes);
   checkFormat(reader);
   const text = (): string => reader.bytes(reader.varint()).toString();
   const id = reader.bytes(nodeIdBytes).toString('hex');
@@ -154,5 +159,5 @@ export function decodeJoin(bytes: Buffer): JoinRequest {
 
 function checkFormat(reader: ByteReader): void {
   const found = reader.byte();
-  if (found !== format) throw reader.error(`of format ${found} is not known`);
+  if (found !== format) throw reader.error(`has unknown format ${found}`);
 }

@@ -1,6 +1,6 @@
 /**
- * Introductions: a node that connects to another one introduces itself, and the other one answers
- * in kind (request `who`). Incoming introductions go to the current phase of this node.
+ * Exchanges introductions (name, address and ring) whenever this node connects to a peer. Incoming
+ * membership messages are dispatched to the node's current phase.
  */
 import { assert } from '../../base/assert.ts';
 import { CodecError } from '../../base/byte-reader.ts';
@@ -35,22 +35,25 @@ import { membershipKinds } from './peer-kinds.ts';
 import type { RingMembership } from './ring-rows.ts';
 import { nameOfAddress } from './seeds.ts';
 
-/** A phase of a node: it waits for a ring (`gathering.ts`) or has one (`keeper.ts`). */
+/**
+ * Handles membership messages, either while the node waits for a ring (`gathering.ts`) or once it
+ * has one (`keeper.ts`).
+ */
 export interface Phase {
-  /** `address`: the dialled address, if this node dialled. */
+  /** Builds this node's introduction. `address` is set if this node dialled the peer. */
   introduction(to: PeerId, address?: PeerAddress): Introduction;
   heard(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void;
-  /** A dialled address has led to this peer. */
+  /** Called when dialling `address` has reached this peer. */
   connected?(peer: PeerId, address: PeerAddress): void;
-  /** A peer that listens at `address` has introduced itself over its own link. */
+  /** Called when a peer that listens at `address` introduces itself over an inbound link. */
   contacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
   discover?(from: PeerId, request: DiscoveryRequest): Later<DiscoveryReply>;
   gone(peer: PeerId): void;
   ownAddress(address: PeerAddress): void;
   offered(from: PeerId, offer: RingMembership): Later<Buffer>;
   /**
-   * `fromHost`: the host of the sender, which is the joining node or a member that passes its
-   * request on.
+   * Handles a join request. `fromHost` is the host of the sender: the joining node, or a member
+   * that forwarded its request.
    */
   joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer>;
 }
@@ -64,7 +67,7 @@ const findPeriodMs = 20;
 export class Introductions {
   readonly #transport: Transport;
   #phase: Phase | undefined;
-  /** Peers that can be asked, and the address that led to each. */
+  /** Connected peers and the address at which each was dialled. */
   readonly #connected = new Map<PeerId, PeerAddress>();
 
   constructor(transport: Transport) {
@@ -77,7 +80,10 @@ export class Introductions {
     for (const peer of this.#connected.keys()) this.ask(peer).listen(nothing, nothing);
   }
 
-  /** Call it in the first phase, before the transport starts. */
+  /**
+   * Registers the handlers. Call it after entering the first phase and before starting the
+   * transport.
+   */
   listen(): void {
     this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
       const { isProposal, address } = readOrRefuse(() => decodeDiscoveryRequest(body));
@@ -116,7 +122,7 @@ export class Introductions {
     this.#transport.onOwnAddress((address) => this.#current.ownAddress(address));
   }
 
-  /** Repeats the introduction until the peer has answered or is gone. */
+  /** Retries the introduction until the peer replies or disconnects. */
   #introduce(peer: PeerId): void {
     this.ask(peer).listen(nothing, (error) => {
       const isLost = error instanceof PeerError && error.code === 'timeout';
@@ -124,7 +130,9 @@ export class Introductions {
     });
   }
 
-  /** Settles once the phase has heard the answer. */
+  /**
+   * Exchanges introductions with the peer. Resolves once the current phase has processed the reply.
+   */
   ask(peer: PeerId): Deferred<void> {
     const body = encodeIntroduction(this.#current.introduction(peer, this.#connected.get(peer)));
     return this.#transport.call(peer, membershipKinds.who, body, whoTimeoutMs).then((answer) => {
@@ -143,7 +151,10 @@ export class Introductions {
       });
   }
 
-  /** The peer at an address; undefined if none with this cluster-name answers within a moment. */
+  /**
+   * Dials an address and returns the peer's ID, or undefined if no node with this `cluster-name`
+   * answers in time.
+   */
   async find(address: PeerAddress, { timers, clock }: System): Promise<PeerId | undefined> {
     const name = nameOfAddress(address);
     const endAtMs = clock.monotonicMs() + findTimeoutMs;
@@ -161,7 +172,7 @@ export class Introductions {
   }
 
   get #current(): Phase {
-    assert(this.#phase !== undefined, 'a phase has been entered');
+    assert(this.#phase !== undefined, 'a phase must have been entered');
     return this.#phase;
   }
 }
@@ -171,7 +182,7 @@ function senderAddress({ host, port }: PeerAddress, fromHost: string): PeerAddre
   return { host: host || fromHost.replace(/^::ffff:/, ''), port };
 }
 
-/** Decodes a message; one that cannot be read is refused, and is no fault of this node. */
+/** Decodes a peer's message. Malformed input becomes an error reply rather than a local failure. */
 function readOrRefuse<T>(decode: () => T): T {
   try {
     return decode();

@@ -1,12 +1,12 @@
 /**
- * Lets nodes into the ring that want to join; they ask until they are members.
+ * Admits new nodes to the ring. A joining node repeats its request until it is a member.
  *
- * Requests that come close together become one change (`ring-changes.ts`): they are gathered at one
- * member, the first by id that is up, for a moment. Which member that is makes no difference to
- * correctness, because a ballot decides; it only saves proposers from getting in each other's way.
+ * Requests that arrive close together are batched into one layout change (`ring-changes.ts`) by the
+ * live member with the lowest ID. Correctness does not depend on that choice, because Paxos
+ * decides; it only avoids competing proposers.
  *
- * A node with the name of a dead member takes its place; with the name of a living one it is
- * refused.
+ * A node that has the name of a dead member replaces it. A node that has the name of a live member
+ * is rejected.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -23,25 +23,25 @@ import type { RingChanges, RingChangesPorts } from './ring-changes.ts';
 export interface JoiningPorts extends Omit<RingChangesPorts, 'ballots'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
-  /** False: this node certainly has none. */
+  /** Returns false only if this node definitely stores no collections. */
   mayHoldCollections(): boolean;
 }
 
 interface Candidate {
   readonly member: Member;
-  /** Id of the dead member whose place it takes. */
+  /** ID of the dead member that this candidate replaces. */
   readonly replaces: PeerId | undefined;
   readonly sinceMs: number;
   askedAtMs: number;
 }
 
 const tickMs = 100;
-/** A change starts when no further node has asked for so long, */
+/** A batch of joins is proposed once no new candidate has appeared for this long. */
 const quietMs = 1000;
-/** or when the first one has waited for so long. */
+/** Maximum time that the first candidate waits for others to join its batch. */
 const gatherMs = 3000;
 const retryMs = 500;
-/** A candidate that has not asked for so long is forgotten; candidates ask every second. */
+/** A candidate expires after this long without a request. Candidates retry every second. */
 const forgetMs = 5000;
 const forwardTimeoutMs = 1000;
 
@@ -50,7 +50,7 @@ export class Joining {
   readonly #candidates = new Map<PeerId, Candidate>();
   #timer: Timer | undefined;
   #lastNewMs = 0;
-  /** No new attempt before this moment, after a refusal. */
+  /** Earliest time for the next proposal after a failed one. */
   #notBeforeMs = 0;
   #lastReason = '';
   #letting = false;
@@ -61,7 +61,8 @@ export class Joining {
 
   start(): void {
     const { system, topology } = this.#ports;
-    // A candidate that became a member is done, even if it leaves again at once.
+    // Drop a candidate as soon as it becomes a member, so that it is not readmitted if it leaves
+    // right away.
     topology.onChange(() => {
       for (const id of this.#candidates.keys()) {
         if (topology.isActive(id)) this.#candidates.delete(id);
@@ -75,19 +76,22 @@ export class Joining {
   }
 
   /**
-   * Handles the request of a node that wants to join. Answers at once: with `ERR ...` if the node
-   * will never be admitted, with another error if it is not admitted yet. `fromHost`: the host of
-   * the sender, for a node that does not know its own.
+   * Handles a join request without waiting for the layout change. An ERR reply is permanent; any
+   * other error means that the node should retry. `fromHost` is used if the node does not know its
+   * own host.
    */
   joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer> {
     const { topology, transport, changes } = this.#ports;
     if (topology.isActive(request.id)) return emptyBytes;
     this.#refuseStranger(request);
     if (from === request.id && !request.knowsCollections && this.#ports.mayHoldCollections()) {
-      throw new RedisError('BUSY the ring may hold collections, which this version cannot keep');
+      throw new RedisError(
+        'BUSY the ring may hold collections, which this version cannot store; upgrade the ' +
+          'joining node',
+      );
     }
     const replaces = this.#replacedBy(request);
-    // It asks again every second, and its operator reads in its own log what it waits for.
+    // The joining node retries every second and logs this error for its operator.
     if (replaces === undefined) {
       if (changes.isBusy) throw new RedisError('BUSY another change is in progress');
       changes.refuseWhileDown();
@@ -103,7 +107,9 @@ export class Joining {
         (error: unknown) => {
           if (!(error instanceof PeerError)) throw error;
           if (error.code === 'refused') throw error.toRedisError();
-          throw new RedisError(`BUSY the member that lets nodes in: ${error.message}`);
+          throw new RedisError(
+            `BUSY cannot forward the join request to the admitting member: ${error.message}`,
+          );
         },
       );
     }
@@ -113,7 +119,9 @@ export class Joining {
   #refuseStranger({ id, settings, given }: JoinRequest): void {
     const { topology } = this.#ports;
     if (topology.isRemoved(id)) {
-      throw new RedisError('ERR this node was removed from its ring: start it empty');
+      throw new RedisError(
+        'ERR this node was removed from its ring: restart it with an empty data directory',
+      );
     }
     try {
       checkAgainst(topology.identity, settings, (name) => given.includes(name));
@@ -123,7 +131,10 @@ export class Joining {
     }
   }
 
-  /** The dead member that the node replaces, by its directive or by its name. */
+  /**
+   * Returns the dead member that the node replaces, as identified by `replace-node` or by the
+   * node's own name.
+   */
   #replacedBy({ id, replace, facts }: JoinRequest): PeerId | undefined {
     const { topology, verdict, gossiped, changes } = this.#ports;
     const wanted = replace || facts.name;
@@ -132,16 +143,17 @@ export class Joining {
       changes.called(wanted, isOther) ??
       changes.called(wanted, (one) => one !== id && changes.isDeadLeaver(one));
     if (member === undefined) {
-      // One that waits may have been let in for a member that was removed meanwhile.
+      // The member that a waiting candidate was going to replace may have been removed meanwhile.
       if (replace === '' || this.#candidates.has(id)) return undefined;
       throw new RedisError(`ERR no member is called '${replace}'`);
     }
     if (gossiped(member.id) === 'down') return member.id;
     const isGone = verdict(member.id) === 'down' && member.id !== topology.selfId;
-    if (isGone) throw new RedisError(`BUSY whether ${member.name} is dead is not certain yet`);
+    if (isGone)
+      throw new RedisError(`BUSY ${member.name} is unreachable but not yet confirmed down`);
     throw new RedisError(
       replace === ''
-        ? `ERR a living member is called ${member.name}`
+        ? `ERR a live member is already named ${member.name}`
         : `ERR ${member.name} is alive: it cannot be replaced`,
     );
   }
@@ -152,13 +164,13 @@ export class Joining {
     if (known === undefined) {
       this.#lastNewMs = nowMs;
       const { name, host, peerPort } = member;
-      this.#ports.system.log.notice('a node asks to join', { name, host, peerPort });
+      this.#ports.system.log.notice('received a join request', { name, host, peerPort });
     }
     const sinceMs = known?.sinceMs ?? nowMs;
     this.#candidates.set(member.id, { member, replaces, sinceMs, askedAtMs: nowMs });
   }
 
-  /** The first member by id that is up. */
+  /** Returns the live member with the lowest ID. */
   #proposer(): PeerId {
     const { topology, verdict } = this.#ports;
     const isUp = (id: PeerId): boolean => id === topology.selfId || verdict(id) === 'up';
@@ -186,7 +198,7 @@ export class Joining {
       (error) => {
         const reason = error instanceof Error ? error.message : String(error);
         if (reason !== this.#lastReason) {
-          system.log.notice('nodes that ask to join have to wait', { reason });
+          system.log.notice('cannot admit the joining nodes yet', { reason });
         }
         over(reason);
         this.#notBeforeMs = this.#nowMs + retryMs;
@@ -194,7 +206,10 @@ export class Joining {
     );
   }
 
-  /** Nodes that replace a dead member come first, because a running change may wait for that. */
+  /**
+   * Returns the next batch to admit. Replacements go first, because a layout change may be blocked
+   * on the dead member.
+   */
   #nextIn(): readonly Candidate[] {
     const all = [...this.#candidates.values()];
     const substitutes = all.filter(({ replaces }) => replaces !== undefined);
@@ -208,7 +223,7 @@ export class Joining {
       const candidate = { id, weight, zone };
       if (replaces === undefined) return [{ kind: 'join', candidate }];
       if (newest.members.includes(replaces)) return [{ kind: 'replace', id: replaces, candidate }];
-      // The member was leaving when it died, so its places belong to others already.
+      // The member died while leaving, so its partitions have already been reassigned.
       return [
         { kind: 'remove', id: replaces },
         { kind: 'join', candidate },

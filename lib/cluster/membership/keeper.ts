@@ -1,15 +1,14 @@
 /**
- * The phase of a node that has a ring. It knows the addresses of the other members, dials them for
- * ever, offers the ring to each member that comes up empty under its own id (because the founder
- * has not reached it yet, or because it was just admitted) or with a disk from before this node was
- * a member, and takes the requests of nodes that want to join. Every member does this, so none is
- * missed when it dies.
+ * The membership phase of a node that has a ring. It keeps dialling all other members and receives
+ * join requests. It also offers the ring to any member that lacks it: one that the ring's creator
+ * has not reached yet, one that was just admitted, or one whose disk predates this node's
+ * membership. Every member does this, so no single node is essential.
  *
- * Members tell their addresses whenever links come up; a member that moved is dialled at the new
- * one. Zone and weight belong to the layout and stay as they were when it was made.
+ * Members announce their addresses whenever a link comes up, and a member that has moved is dialled
+ * at its new address. Zone and weight are fixed by the layout.
  *
- * Two rings never merge. A node of another ring where a member should be is told so: if it is a
- * founder that never had a second member, it has lost its disk.
+ * Two rings never merge. If a node from another ring is found at a member's address, it is told so.
+ * If that node's ring has never had a second member, it concludes that it has lost its disk.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -35,22 +34,25 @@ import type { Topology } from './topology.ts';
 export interface KeeperOptions {
   facts(): MemberFacts;
   ask(peer: PeerId): Deferred<void>;
-  /** Whether this node gives up its ring to join another one. */
+  /** True if this node is abandoning its ring to join another. */
   isJoining(): boolean;
 }
 
-/** Events that concern this node itself. */
+/** Callbacks for join requests and for problems with this node's own membership. */
 export interface KeeperEvents {
   joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer>;
-  /** The members have given this node up. */
+  /** Called when this node learns that it was removed from the ring. */
   removed(): void;
-  /** Another ring has its member of that name at the address of this founder of a ring of one. */
+  /**
+   * Called when this node created a single-node ring at the address where another ring expects its
+   * member `name`.
+   */
   lostDisk(name: string): void;
-  /** The disk of this node is from before others joined it. */
+  /** Called when this node's disk turns out to predate the other members joining its ring. */
   diskWentBack(): void;
 }
 
-/** The other side writes to its disk before it answers. */
+/** Allows time for the receiver to persist the ring before it replies. */
 const offerTimeoutMs = 5000;
 
 export class Keeper implements Phase {
@@ -62,14 +64,14 @@ export class Keeper implements Phase {
   readonly #tag: Buffer;
   #seeds: readonly PeerAddress[] = [];
   #events: KeeperEvents | undefined;
-  /** Events from before `serve`. */
+  /** Events queued until `serve` is called. */
   readonly #untold: ((events: KeeperEvents) => void)[] = [];
-  /** Members that said they have no ring, or one without this node. */
+  /** Members that reported having no ring, or a layout that does not include this node. */
   readonly #behind = new Set<PeerId>();
   readonly #offering = new Set<PeerId>();
-  /** By id: where each member is dialled. */
+  /** The address being dialled for each member. */
   readonly #dialled = new Map<PeerId, PeerAddress>();
-  /** The last complaint logged about each peer, so that none is repeated. */
+  /** The last warning logged about each peer, used to suppress repeats. */
   readonly #complaints = new Map<PeerId, string>();
 
   constructor(
@@ -86,7 +88,7 @@ export class Keeper implements Phase {
     this.#tag = ringTagOf(topology.identity.ringKey, this.#system.hashes);
   }
 
-  /** Once the transport has a port. */
+  /** Starts dialling the members. Call it once the transport is listening. */
   start(): void {
     const facts = this.#options.facts();
     this.#warnOfLayoutFacts(facts);
@@ -95,7 +97,7 @@ export class Keeper implements Phase {
     this.#topology.onChange(() => this.#dialAll());
   }
 
-  /** Seeds are always dialled, beside the known addresses of members. */
+  /** Sets the seed addresses, which are always dialled in addition to the members' addresses. */
   setSeeds(seeds: readonly PeerAddress[]): void {
     const before = this.#seeds;
     this.#seeds = seeds;
@@ -103,13 +105,16 @@ export class Keeper implements Phase {
     for (const address of before) this.#forget(address);
   }
 
-  /** Nodes are admitted only after this. */
+  /**
+   * Registers the callbacks and delivers queued events. Join requests are rejected until this is
+   * called.
+   */
   serve(events: KeeperEvents): void {
     this.#events = events;
     for (const tell of this.#untold.splice(0)) tell(events);
   }
 
-  /** Offers the ring again to members that could not take it. */
+  /** Offers the ring again to members that do not have it yet. */
   refresh(): void {
     for (const peer of this.#behind) {
       if (this.#transport.isConnected(peer)) this.#options.ask(peer).listen(nothing, nothing);
@@ -151,9 +156,9 @@ export class Keeper implements Phase {
   ownAddress(): void {}
 
   /**
-   * Answers an offer of the ring that this node has, from a member that missed the first answer.
-   * No node joins a founder that is alone without its vote, so one that has forgotten it runs on
-   * an old copy of its disk.
+   * Handles an offer of this node's own ring, usually a retry after a lost reply. Nobody can join a
+   * single-node ring without that node's vote, so if the offer contains members that this node has
+   * never seen, it is running on an old copy of its disk.
    */
   offered(_from: PeerId, { identity, ring }: RingMembership): Later<Buffer> {
     if (!ringTagOf(identity.ringKey, this.#system.hashes).equals(this.#tag)) {
@@ -165,8 +170,8 @@ export class Keeper implements Phase {
   }
 
   joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer> {
-    if (this.#events === undefined) throw new RedisError('BUSY this node is just starting');
-    // Two nodes that let each other in would both wait for a ring for ever.
+    if (this.#events === undefined) throw new RedisError('BUSY this node is still starting');
+    // Two nodes that admitted each other would both wait for a ring forever.
     if (this.#options.isJoining()) throw new RedisError('BUSY this node is joining a ring itself');
     return this.#events.joins(request, from, fromHost);
   }
@@ -191,7 +196,7 @@ export class Keeper implements Phase {
   }
 
   #redialled({ name, host, peerPort }: Member, before: PeerAddress): void {
-    this.#system.log.notice('a member has moved', { member: name, host, peerPort });
+    this.#system.log.notice('a member has changed its address', { member: name, host, peerPort });
     this.#forget(before);
   }
 
@@ -225,13 +230,13 @@ export class Keeper implements Phase {
       () => {
         this.#offering.delete(peer);
         this.#behind.delete(peer);
-        this.#system.log.notice('a member has taken the ring', { member });
+        this.#system.log.notice('a member accepted the ring offer', { member });
       },
       (error) => {
         this.#offering.delete(peer);
         if (!(error instanceof PeerError) || error.code !== 'refused') return;
         const reason = error.message;
-        this.#complain(peer, 'a member refuses the ring', { member, reason });
+        this.#complain(peer, 'a member rejected the ring offer', { member, reason });
       },
     );
   }
@@ -251,9 +256,9 @@ export class Keeper implements Phase {
       const wasMeantToJoin = this.#topology.isAlone && this.#isSeed(where);
       this.#complain(id, wasMeantToJoin ? staysAlone : foreign, { id, name, where });
     } else if (this.#topology.isRemoved(id)) {
-      this.#complain(id, 'a node that was given up has come back: it is refused', { id, name });
+      this.#complain(id, 'rejected a node that was removed from the ring', { id, name });
     } else if (ring === undefined && member !== undefined) {
-      this.#complain(id, 'a member came back empty, as another node: it lost its data', {
+      this.#complain(id, 'a member came back empty with a new node ID: it has lost its data', {
         member: member.name,
         id,
         where,
@@ -261,7 +266,7 @@ export class Keeper implements Phase {
     }
   }
 
-  /** Whether this node is a founder that never had a second member. */
+  /** True if this node created its ring and no other node has ever joined. */
   get #isAlone(): boolean {
     const { newest } = this.#topology;
     return newest.version === 1 && newest.members.length === 1;
@@ -280,7 +285,9 @@ export class Keeper implements Phase {
     this.#system.log.warning(message, fields);
   }
 
-  /** A founder that was alone learns its own host from the first node that reaches it. */
+  /**
+   * The creator of a single-node ring learns its own host from the first peer that connects to it.
+   */
   #noteOwnHost(host: string): void {
     const self = this.#addresses.of(this.#topology.selfId);
     if (self?.host !== hostOfAlone || host === '' || this.#options.facts().host !== '') return;
@@ -291,17 +298,21 @@ export class Keeper implements Phase {
     const known = this.#addresses.of(this.#topology.selfId);
     for (const name of ['zone', 'weight'] as const) {
       if (known === undefined || known[name] === facts[name]) continue;
-      this.#system.log.warning(`${name} belongs to the layout and is not changed by a restart`, {
-        ring: known[name],
-        configured: facts[name],
-      });
+      this.#system.log.warning(
+        `${name} is part of the ring layout and is not changed by a restart`,
+        {
+          ring: known[name],
+          configured: facts[name],
+        },
+      );
     }
   }
 }
 
 const complaintsMax = 1000;
-const foreign = 'a node of another ring is where a peer should be';
+const foreign = 'found a node of another ring at a peer address';
 const staysAlone =
-  'a seed is in another ring, and this node stays in its own: DYN.RING JOIN moves an empty one';
-/** The host of a founder until another node reaches it. */
+  'a seed belongs to another ring, so this node stays in its own; use DYN.RING JOIN to ' +
+  'move an empty node';
+/** The host recorded for the creator of a single-node ring until a peer connects to it. */
 export const hostOfAlone = '127.0.0.1';

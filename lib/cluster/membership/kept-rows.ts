@@ -1,7 +1,7 @@
 /**
- * Facts of this node that it must not lose: each lies in two rows, written in one batch, so that a
- * damaged copy is no loss. Where both are damaged only the operator can help: what a node has
- * promised or been is never guessed (rule: no guessing).
+ * Critical node metadata, stored in two rows that are written in one batch so that either copy can
+ * be lost. If both are corrupt, the operator must intervene: a node never guesses its identity or
+ * its Paxos promises (rule: no guessing).
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -15,7 +15,7 @@ import { IdentityError } from './identity.ts';
 
 export class LostFact extends IdentityError {}
 
-/** A row that is there and cannot be read. */
+/** Marks a row that exists but cannot be read. */
 export const damaged = Symbol('damaged');
 
 export function sealKept(name: string, bytes: Buffer, { hashes }: System): readonly Change[] {
@@ -31,8 +31,9 @@ export function removeRow(name: string): Change {
 }
 
 /**
- * The first copy that is sound; undefined: neither is there. Throws an IdentityError. The other one
- * is written anew unless it is the same, so call this before anything else writes the fact.
+ * Returns the first intact copy, or undefined if neither exists. Throws an `IdentityError` if only
+ * corrupt copies exist. It also repairs the other copy, so call it before anything else writes this
+ * row.
  */
 export async function readKept<T>(
   store: Store,
@@ -47,10 +48,10 @@ export async function readKept<T>(
   const [sound, second] = copies.filter((copy) => copy !== undefined && copy !== damaged);
   if (copies.includes(damaged)) {
     if (sound === undefined) throw damageOf(name);
-    system.log.warning('one of two copies is damaged', { row: name });
+    system.log.warning('one of the two copies of a metadata row is damaged', { row: name });
   }
   if (sound !== undefined && second?.bytes.equals(sound.bytes) !== true) {
-    // On a full disk the next start tries again.
+    // If the disk is full, the repair is retried on the next start.
     await store.write(sealKept(name, sound.bytes, system)).then(nothing, nothing);
   }
   return sound?.fact;
@@ -76,8 +77,9 @@ export function damageOf(what: string): LostFact {
 }
 
 /**
- * Both in one turn, so that the batch is a synced one. A batch that is acknowledged first could be
- * missed after a power cut, and an empty node that misses something refuses to start.
+ * Writes and syncs in the same tick, so that the batch itself is synced. A batch that was
+ * acknowledged before its sync could be lost in a power failure, and an empty node with a missing
+ * batch refuses to start.
  */
 export function writeSynced(store: Store, changes: readonly Change[]): Deferred<void> {
   store.write(changes).listen(nothing, nothing);

@@ -1,10 +1,10 @@
 /**
- * Spreads layouts once they are agreed: a node that learns that a peer uses a newer one asks for it
- * (request `layouts`). The answer is the peer's table of the ring.
+ * Propagates agreed layouts. A node that sees a peer using a newer layout fetches that peer's ring
+ * table with a `layouts` request.
  *
- * Two layouts of one version that differ can only come from a change that was forced on two sides
- * of a split. A node that finds such a conflict reports it and takes no layout from the other side
- * any more: only the operator can decide which of the two to give up.
+ * Two different layouts with the same version can only result from forced changes on both sides of
+ * a network partition. A node that detects this logs it and accepts no layouts from that peer,
+ * because only the operator can decide which side to discard.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -25,7 +25,7 @@ export class LayoutExchange {
   readonly #topology: Topology;
   readonly #asking = new Map<PeerId, Deferred<void>>();
   readonly #conflicts = new Set<PeerId>();
-  /** Cached, because every probe needs it. */
+  /** Cached because every gossip probe includes the fingerprint. */
   readonly #fingerprints = new WeakMap<Layout, Buffer>();
 
   constructor(transport: Transport, system: System, topology: Topology) {
@@ -46,7 +46,7 @@ export class LayoutExchange {
     return this.#fingerprintOf(this.#topology.newest);
   }
 
-  /** Whether that peer uses another layout of the same version. */
+  /** True if the peer has a different layout with the same version number. */
   conflictsWith(peer: PeerId): boolean {
     return this.#conflicts.has(peer);
   }
@@ -55,7 +55,7 @@ export class LayoutExchange {
     return [...this.#conflicts].some((peer) => this.#topology.isKnown(peer));
   }
 
-  /** Takes over the peer's layouts; settles once this node uses them. */
+  /** Fetches and adopts the peer's layouts. Resolves once they are in use. */
   catchUp(peer: PeerId): Deferred<void> {
     const asking = this.#asking.get(peer);
     if (asking !== undefined) return asking;
@@ -86,7 +86,7 @@ export class LayoutExchange {
     }
     if (!this.#conflicts.has(peer)) {
       const version = this.#topology.newest.version;
-      this.#system.log.warning('a member has another layout of this version', {
+      this.#system.log.warning('a member has a conflicting layout with the same version', {
         peer,
         version,
       });

@@ -1,8 +1,8 @@
 /**
- * The running membership of a node. It follows which members are up (`peer-health.ts` for routing,
- * `gossip.ts` for operators) and how far each is with the layouts (`topology.ts`), agrees with the
- * others on the next layout (`ballots.ts`, `ring-changes.ts`), lets nodes in (`joining.ts`), and
- * notices when its own place among them is wrong (`standing.ts`).
+ * Wires together the membership components of a running node: failure detection (`peer-health.ts`
+ * for routing, `gossip.ts` for operators), layout change progress (`topology.ts`), agreement on new
+ * layouts (`ballots.ts`, `ring-changes.ts`), admission of new nodes (`joining.ts`) and the checks
+ * that stop this node from serving (`standing.ts`).
  */
 import { RedisError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
@@ -35,34 +35,34 @@ export interface MembershipPorts {
 }
 
 export interface MembershipOptions {
-  /** How long a member may be silent before it counts as down. */
+  /** How long a member may be unresponsive before it is marked down. */
   readonly silenceMs: number;
-  /** The body of every ping of this node. */
+  /** Builds the body of an outgoing ping. */
   ping(): Buffer;
-  /** A ping has arrived; the receiver decodes it and calls `heard`. */
+  /** Called for each incoming ping. The callback must decode it and call `applyPing`. */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
-  /** See `PeerHealthOptions`. */
+  /** Delays the reply to a member's ping (see `PeerHealthOptions`). */
   welcome(id: PeerId): Later<void>;
   numberOf(id: PeerId): number | undefined;
-  /** The members know that this node's disk has lost what it held. */
+  /** Called when peers report that this node's disk has been rolled back. */
   diskWentBack(): void;
-  /** The gossiped state of a member has changed. */
+  /** Called when a member's gossiped state changes. */
   stateChanged(): void;
-  /** See `JoiningPorts`. */
+  /** Returns false only if this node definitely stores no collections. */
   readonly mayHoldCollections: () => boolean;
 }
 
-/** What a ping says of its sender. */
+/** The disk state and layout progress that a member reports in a ping. */
 export interface Said {
   readonly disk: DiskState;
-  /** The process has deleted all that it found on its disk. */
+  /** True if the sender's process has discarded all the data it found at startup. */
   readonly isEmptied: boolean;
   readonly trackers: Trackers;
-  /** The ping was certainly sent after this moment of the own clock. */
+  /** A lower bound on when the ping was sent, on this node's monotonic clock. */
   readonly sentAfterMs: number;
 }
 
-/** How many incarnations one process may use. */
+/** Number of gossip incarnations reserved for each boot epoch. */
 const incarnationsOfBoot = 2 ** 20;
 const twinRefusal = 'TWIN another process runs under your id';
 const oldDiskRefusal = 'OLDDISK your disk lacks what an earlier process of yours had synced';
@@ -81,7 +81,7 @@ export class Membership {
   readonly #options: MembershipOptions;
   readonly #twins = new Twins();
   readonly #disks = new DiskMemory();
-  /** Nonces of processes that were found to run beside another one of their id. */
+  /** Boot nonces of processes found running concurrently under the same node ID. */
   readonly #twinNonces = new Set<number>();
   #bootEpoch: number;
   #isForgotten = false;
@@ -149,7 +149,7 @@ export class Membership {
     this.#joining = new Joining({ ...judged, transport, changes, mayHoldCollections });
   }
 
-  /** From now on this node answers pings, so that others see it as up. */
+  /** Starts all components. The node then answers pings, so peers see it as up. */
   start(): void {
     const { topology, keeper } = this.#belonging;
     this.exchange.start();
@@ -164,7 +164,8 @@ export class Membership {
     });
     const { transport, system } = this.#ports;
     const gone = (id: PeerId): void => this.#disks.gone(id, system.clock.monotonicMs());
-    // A node that is back at once, or while this one stands still, is never called down.
+    // Disconnects count too, because a peer that restarts quickly, or while this node is stalled,
+    // is never marked down.
     transport.onDisconnected(gone);
     this.health.onDown((_, id) => {
       gone(id);
@@ -191,7 +192,7 @@ export class Membership {
     this.#ballots.stop();
   }
 
-  /** Members that are dialled and pinged, by number, without this node. */
+  /** Returns the peers that this node dials and pings, keyed by member number. */
   others(): ReadonlyMap<number, PeerId> {
     const { topology } = this.#belonging;
     const others = new Map<number, PeerId>();
@@ -203,13 +204,13 @@ export class Membership {
     return others;
   }
 
-  /** This node's own verdict. */
+  /** Returns the member's status according to the local failure detector. */
   verdict(id: PeerId): Verdict {
     if (id === this.#belonging.topology.selfId) return 'up';
     return this.health.verdict(this.#options.numberOf(id) ?? -1);
   }
 
-  /** The state that the members agree on by gossip. */
+  /** Returns the member's status according to gossip. */
   gossiped(id: PeerId): Verdict {
     const state = this.gossip.entry(id)?.state;
     if (state === 'suspect') return state;
@@ -217,8 +218,8 @@ export class Membership {
   }
 
   /**
-   * Takes what a member said in a ping. Throws a RedisError if it is one of two processes under its
-   * id.
+   * Applies a member's ping. Throws a `RedisError` if the sender shares its ID with another process
+   * or its disk was rolled back.
    */
   heard(peer: PeerId, { disk, isEmptied, trackers, sentAfterMs }: Said): void {
     const { topology, addresses } = this.#belonging;
@@ -227,7 +228,7 @@ export class Membership {
     const pair = this.#twins.heard(peer, nonce, sentAfterMs, nowMs);
     if (pair !== undefined) {
       for (const one of pair) this.#twinNonces.add(one);
-      this.#ports.system.log.warning('two processes run under one node id', { peer });
+      this.#ports.system.log.warning('two processes are running with the same node ID', { peer });
     }
     if (this.#twinNonces.has(nonce)) {
       addresses.distrust(peer);
@@ -239,28 +240,32 @@ export class Membership {
     if (addresses.trustAgain(peer)) this.#hearAgain(peer);
     this.nonces.note(peer, nonce);
     topology.heard(peer, trackers, nonce);
-    // A node that has left tells no more of its progress: the others tell what came of it.
+    // A node that has left no longer reports progress, so fetch the outcome from any peer that is
+    // further along.
     const { adopted, oldest } = topology.trackers;
     if (trackers.adopted > adopted || trackers.oldest > oldest) this.#lookAt(peer);
   }
 
-  /** What this member has said while two processes ran as it. */
+  /** Reapplies the gossip entry that was ignored while two processes shared this member's ID. */
   #hearAgain(peer: PeerId): void {
     const entry = this.gossip.entry(peer);
     if (entry !== undefined) this.#gossiped(entry, entry);
   }
 
-  /** Asks the peer for its layouts if they are news. */
+  /** Fetches the peer's layouts and adopts any newer ones. */
   #lookAt(peer: PeerId): void {
     this.exchange.catchUp(peer).listen(nothing, nothing);
   }
 
-  /** Whether a member has refused this node as a stranger. */
+  /** True if a peer has rejected this node as a non-member. */
   get isForgotten(): boolean {
     return this.#isForgotten;
   }
 
-  /** This node has left, and no member needs what it holds. Settles once a member has heard it. */
+  /**
+   * Call once this node has left the ring and no member needs its data. Resolves when a peer has
+   * been notified.
+   */
   left(): Later<void> {
     if (this.standing.refusal !== undefined) return undefined;
     this.standing.left();
@@ -276,7 +281,7 @@ export class Membership {
     return { id, incarnation, state: 'alive', facts, nonce, twins: [] };
   }
 
-  /** Tells gossip of new members, and of those that were given up. */
+  /** Updates gossip with added and removed members. */
   #meet(): void {
     const { topology } = this.#belonging;
     for (const member of topology.members) {
@@ -301,7 +306,10 @@ export class Membership {
     if (state !== before?.state) this.#options.stateChanged();
   }
 
-  /** Two acceptors of one name could make two layouts of one version. */
+  /**
+   * Stops serving and voting, because two acceptors with one ID could choose two layouts for the
+   * same version.
+   */
   #stopAsTwin(): void {
     this.standing.twin();
     this.#ballots.stop();

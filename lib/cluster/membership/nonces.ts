@@ -1,10 +1,10 @@
 /**
- * Remembers the processes of each peer. Every process draws a boot nonce and sends it in each ping;
- * a node remembers the current one of each peer and the one before. A process that starts on the
- * marker of a clean stop may go on with its epoch only if a peer confirms that the marker's process
- * was the last one before it (rule: actor lifetime): else the directory may be an old copy.
+ * Tracks the current and previous boot nonce of each peer. Every process picks a random nonce and
+ * sends it in its pings. After a clean shutdown, a node may reuse its epoch only if a peer confirms
+ * that the process that wrote the shutdown marker was its immediate predecessor (rule: actor
+ * lifetime). Otherwise the data directory might be an old copy.
  *
- *   recall  u48 own nonce -> u48 the nonce known before it, or 0
+ *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */
 import { readU48, room, writeU48 } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -15,7 +15,7 @@ import { membershipKinds } from './peer-kinds.ts';
 
 interface Known {
   current: number;
-  /** 0: none. */
+  /** The previous boot nonce, or 0 if none is known. */
   before: number;
 }
 
@@ -28,7 +28,7 @@ export class Nonces {
   readonly #known = new Map<PeerId, Known>();
   readonly #isMember: (peer: PeerId) => boolean;
 
-  /** `isMember`: which peers may ask, and are asked. */
+  /** `isMember` restricts which peers are queried and answered. */
   constructor(transport: Transport, ownNonce: number, isMember: (peer: PeerId) => boolean) {
     this.#transport = transport;
     this.#ownNonce = ownNonce;
@@ -45,7 +45,7 @@ export class Nonces {
     });
   }
 
-  /** Notes the nonce of a peer. */
+  /** Records a peer's current boot nonce. */
   note(peer: PeerId, nonce: number): void {
     const known = this.#knownOf(peer);
     if (known.current === nonce) return;
@@ -54,8 +54,8 @@ export class Nonces {
   }
 
   /**
-   * Settles once a peer confirms that this was the nonce of this node's last process. Peers are
-   * asked whenever they come up; if none remembers it, this never settles.
+   * Resolves once a peer confirms that `nonce` belonged to this node's previous process. Peers are
+   * queried as they connect. Never resolves if no peer remembers the nonce.
    */
   remembers(nonce: number, members: readonly PeerId[]): Deferred<void> {
     const remembered = new Deferred<void>();

@@ -1,12 +1,12 @@
 /**
- * How this node judges one peer, by what it hears of it while a ping is under way (rule: liveness
- * is advice). Silence is counted in ticks of this node's own loop, not in its clock: while the loop
- * stands still nothing can be heard, and no tick passes.
+ * The failure detector's state machine for one peer, driven by the traffic received while a ping is
+ * outstanding (rule: liveness is advice). Silence is counted in timer ticks rather than elapsed
+ * time, so a local process pause does not count against the peer.
  *
- *   up      a quarter of `silenceMs` without a sound -> suspect;  anything heard -> up
- *   up      the link is lost -> suspect
- *   any     `silenceMs` without a sound, or no link can be had -> down
- *   down    a ping is answered -> up
+ *   up       silent for a quarter of `silenceMs`, or link lost  -> suspect
+ *   suspect  any traffic                                        -> up
+ *   any      silent for `silenceMs`, or cannot reconnect        -> down
+ *   down     a ping is answered                                 -> up
  */
 import type { Verdict } from '../gossip/member.ts';
 
@@ -26,7 +26,10 @@ export class PeerHealthCore {
     return this.#verdict;
   }
 
-  /** `heard` grows with whatever arrives; `isAsked`: a ping was under way since the last tick. */
+  /**
+   * `received` is a counter that increases with any traffic from the peer. `isPingPending` is true
+   * if a ping has been outstanding since the last tick.
+   */
   tick(heard: number, isAsked: boolean): void {
     if (heard !== this.#heard) {
       this.#heard = heard;

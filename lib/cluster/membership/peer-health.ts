@@ -1,8 +1,8 @@
 /**
- * Judges for routing which peers answer, and how quickly. Every peer is pinged all the time. A ping
- * and its answer have the same kind of body, so both sides learn the same from it. Each node judges
- * for itself, and a verdict changes only the order in which peers are asked (rule: liveness is
- * advice).
+ * The local failure detector, which tracks peer liveness and latency for routing. Every peer is
+ * pinged continuously. Pings and replies have the same payload, so both sides learn the same
+ * information. Each node judges independently, and the result affects only routing, never ownership
+ * (rule: liveness is advice).
  */
 import { RedisError } from '../../base/errors.ts';
 import { after, isLater, type Later } from '../../base/later.ts';
@@ -15,26 +15,29 @@ import { membershipKinds } from './peer-kinds.ts';
 import { ShortestTrip } from './shortest-trip.ts';
 
 export interface PeerHealthOptions {
-  /** A peer that lets nothing be heard for so long is down. */
+  /** A peer that sends nothing for this long is marked down. */
   readonly silenceMs: number;
-  /** The body of every ping of this node. */
+  /** Builds the body of an outgoing ping or ping reply. */
   ping(): Buffer;
   /**
-   * Takes the body of a member's ping or answer, sent after that moment of the own clock. `body` is
-   * borrowed for the turn.
+   * Handles the body of a member's ping or ping reply. `sentAfterMs` is a lower bound on its send
+   * time, on the local clock. `body` is valid only during this tick.
    */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
-  /** A ping of this member is answered once this settles. Then the member sees this node as up. */
+  /**
+   * The reply to this member's ping, which makes it see this node as up, waits until the result
+   * resolves.
+   */
   welcome(id: PeerId): Later<void>;
-  /** A member takes no pings of this node. */
+  /** Called when a member rejects this node's ping. */
   onRefused(reason: string): void;
 }
 
 const pingPeriodMs = 100;
 const pingTimeoutMs = 1000;
-/** The weight of a new sample in the smoothed round trip. */
+/** Weight of a new sample in the smoothed round-trip time. */
 const sampleWeight = 1 / 8;
-/** The assumed round trip before the first sample. */
+/** Assumed round-trip time before the first sample. */
 const latencyGuessMs = 1;
 
 interface Peer {
@@ -45,7 +48,10 @@ interface Peer {
   readonly shortest: ShortestTrip;
   pingedAtMs: number;
   isPinged: boolean;
-  /** Since the last link to it: a ping of the peer was answered, so it sees this node as up. */
+  /**
+   * True if this node has answered a ping from the peer since the last disconnect, so the peer sees
+   * it as up.
+   */
   hasPinged: boolean;
 }
 
@@ -53,7 +59,7 @@ export class PeerHealth {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #options: PeerHealthOptions;
-  /** The peers, by number. */
+  /** Indexed by member number. */
   readonly #peers: (Peer | undefined)[] = [];
   readonly #byId = new Map<PeerId, Peer>();
   readonly #upListeners: ((member: number) => void)[] = [];
@@ -67,7 +73,9 @@ export class PeerHealth {
     this.#options = options;
   }
 
-  /** Judges exactly these peers, by their numbers. A new one is down until it answers. */
+  /**
+   * Sets the peers to monitor, keyed by member number. A new peer is down until it answers a ping.
+   */
   watch(ids: ReadonlyMap<number, PeerId>): void {
     for (const [member, id] of ids) {
       if (this.#byId.has(id)) continue;
@@ -92,15 +100,15 @@ export class PeerHealth {
     }
   }
 
-  /** Pings all peers at once, to spread news. */
+  /** Pings all peers immediately, to propagate a state change. */
   pingAll(): void {
     if (this.#timer === undefined) return;
     for (const peer of this.#byId.values()) this.#ping(peer, 'beside');
   }
 
   /**
-   * From now on this node answers pings, so that others see it as up. Call it when everything else
-   * is ready.
+   * Starts sending and answering pings, which makes peers see this node as up. Call it after
+   * everything else is ready.
    */
   start(): void {
     if (this.#timer !== undefined) return;
@@ -142,17 +150,17 @@ export class PeerHealth {
     return this.#peers[member]?.core.verdict ?? 'down';
   }
 
-  /** Whether this node and the peer see each other. */
+  /** True if this node and the peer both see each other as up. */
   isMutual(member: number): boolean {
     return this.verdict(member) !== 'down' && this.#peers[member]?.hasPinged === true;
   }
 
-  /** Smoothed round trip. */
+  /** Returns the smoothed round-trip time to the member. */
   latencyMs(member: number): number {
     return this.#peers[member]?.latencyMs ?? latencyGuessMs;
   }
 
-  /** The shortest round trip of a ping lately, of those to all members that are not down. */
+  /** The shortest recent ping round trip to any member that is not down. */
   get nearestMs(): number | undefined {
     const nowMs = this.#system.clock.monotonicMs();
     let nearest: number | undefined;
@@ -163,7 +171,7 @@ export class PeerHealth {
     return nearest;
   }
 
-  /** Records the round trip of a call. */
+  /** Adds a request's round-trip time to the member's smoothed latency. */
   observe(member: number, ms: number): void {
     const peer = this.#peers[member];
     if (peer === undefined) return;
@@ -171,7 +179,7 @@ export class PeerHealth {
     peer.latencyMs = known + (ms - known) * sampleWeight;
   }
 
-  /** Calls the listener when a member that was down is up. */
+  /** Calls the listener when a member that was down comes up. */
   onUp(listener: (member: number) => void): void {
     this.#upListeners.push(listener);
   }
@@ -180,7 +188,7 @@ export class PeerHealth {
     this.#downListeners.push(listener);
   }
 
-  /** Ticks that come together after a standstill count as one. */
+  /** Ticks that fire back to back after a process pause count as one. */
   #tick(): void {
     const nowMs = this.#system.clock.monotonicMs();
     if (nowMs - this.#tickedAtMs < tickMs / 2) return;
@@ -192,7 +200,7 @@ export class PeerHealth {
     }
   }
 
-  /** Pings a peer when its last ping has ended, or `beside` that one if there is news. */
+  /** Pings the peer unless a ping is already outstanding. `force` sends one regardless. */
   #ping(peer: Peer, beside?: 'beside'): void {
     if (peer.isPinged && beside === undefined) return;
     if (!this.#transport.isConnected(peer.id)) return;
@@ -217,7 +225,7 @@ export class PeerHealth {
     );
   }
 
-  /** Runs `happen`, and tells the listeners if the verdict changed by it. */
+  /** Applies a state transition, and notifies the listeners if the peer went down or came up. */
   #judge(peer: Peer, happen: () => void): void {
     const before = peer.core.verdict;
     happen();

@@ -1,17 +1,18 @@
 /**
- * Runs one proposer until there is a decision: ballot after ballot until one succeeds
- * (`ballot-core.ts`), another node has caused a decision, or the proposer gives up.
+ * The Paxos proposer. It runs ballots (`ballot-core.ts`) until one succeeds, another node reaches a
+ * decision or it gives up.
  *
- *   others want something too     later again, after a random while, with a higher ballot
- *   a member lacks the layout     it is told of it, and asked again
- *   a majority cannot be reached  refused at once
- *   a change is in progress       refused at once
+ *   competing proposer          retry with a higher ballot after a random backoff
+ *   a member lacks the layout   notify the member and retry
+ *   no majority is reachable    fail immediately
+ *   a change is in progress     fail immediately
  *
- * Refused means that the change has certainly not happened. Once a member may have accepted the
- * proposal, another member may complete it, so a failure is UNCERTAIN then (rule: honest answers).
+ * An ordinary error guarantees that the change did not happen. Once any member may have accepted
+ * the proposal, another member can complete it, so failures are reported as UNCERTAIN (rule: honest
+ * answers).
  *
- * Invariant: this node's own promise is on its disk before it sends a ballot. So no ballot is used
- * twice, however often the node crashes.
+ * Invariant: this node persists its own promise before sending a ballot, so a ballot is never
+ * reused after a crash.
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
@@ -33,23 +34,23 @@ export const changeInProgress = 'ERR another change is in progress';
 
 export interface ProposingOptions {
   readonly self: PeerId;
-  /** All members that vote, this node included. */
+  /** All voting members, including this node. */
   readonly acceptors: readonly PeerId[];
-  /** The decision, as far as this node knows it. */
+  /** Returns the decision for this layout version, if this node knows it. */
   decision(): Proposal | 'another' | 'forgotten' | undefined;
   /** The highest round that this node has promised. */
   promisedRound(): number;
-  /** The vote of this node itself; settles when it is on the disk. */
+  /** Casts this node's own vote. Resolves once it is persisted. */
   vote(request: BallotRequest): Later<BallotAnswer>;
   behind(peer: PeerId): void;
   ahead(peer: PeerId): void;
 }
 
-/** How one ballot went. */
+/** The replies received in one ballot. */
 interface Tally {
-  /** Acceptors that answered, with yes or no. */
+  /** Acceptors that replied, whether or not they agreed. */
   readonly reachable: Set<PeerId>;
-  /** Acceptors that have refused this proposal, and why. */
+  /** Acceptors that returned an error, with its text. */
   readonly refused: Map<PeerId, string>;
   isOneOlder: boolean;
 }
@@ -65,7 +66,7 @@ export class Proposing {
   readonly #wanted: Proposal;
   readonly #options: ProposingOptions;
   #roundSeen = 0;
-  /** A member may have accepted the proposal. */
+  /** True once any member may have accepted the proposal. */
   #isSaid = false;
   #isStopped = false;
   #pause: { readonly over: Deferred<void>; readonly timer: Timer } | undefined;
@@ -77,7 +78,10 @@ export class Proposing {
     this.#options = options;
   }
 
-  /** Settles with the decision for that version, wanted or not. Fails with a RedisError. */
+  /**
+   * Resolves with the proposal chosen for this version, which may be another member's. Rejects with
+   * a `RedisError`.
+   */
   async run(): Promise<Proposal> {
     const { clock } = this.#system;
     const untilMs = clock.monotonicMs() + giveUpMs;
@@ -124,7 +128,10 @@ export class Proposing {
     return core.isChosen ? core.value : undefined;
   }
 
-  /** Settles when a majority has agreed or all have answered; true if all of them agreed. */
+  /**
+   * Sends the request and resolves once a majority agrees or all have replied. The result is true
+   * if every reply so far was yes.
+   */
   #ask(
     acceptors: readonly PeerId[],
     core: ProposerCore<Proposal>,
@@ -177,7 +184,7 @@ export class Proposing {
     if (error instanceof PeerError && error.code !== 'refused') return;
     tally.reachable.add(acceptor);
     const text = textOf(error);
-    // The acceptor may know only a layout from before this node joined.
+    // The acceptor's layout may predate this node joining the ring.
     if (text === noMember) this.#noteOlder(acceptor, tally);
     else tally.refused.set(acceptor, text);
   }
@@ -188,7 +195,7 @@ export class Proposing {
   }
 
   #rest(ballots: number): Deferred<void> {
-    assert(this.#pause === undefined, 'one ballot after the other');
+    assert(this.#pause === undefined, 'ballots must not overlap');
     const { timers, random } = this.#system;
     const over = new Deferred<void>();
     const rangeMs = Math.min(pauseMaxMs, pauseMinMs * 2 ** ballots);
@@ -206,18 +213,20 @@ export class Proposing {
       reachable.size < this.#majority
         ? `CLUSTERDOWN ${need}, ${reachable.size} reachable`
         : isOneOlder
-          ? `CLUSTERDOWN ${need}, some have not heard of the present layout`
+          ? `CLUSTERDOWN ${need}, but some do not have the current layout yet`
           : (refusal ?? changeInProgress);
     return this.#refusal(reason);
   }
 
   #refusal(reason: string): RedisError {
     if (!this.#isSaid) return new RedisError(reason);
-    return new RedisError(`UNCERTAIN the change may still happen, or has happened: ${reason}`);
+    return new RedisError(
+      `UNCERTAIN the change may have been applied or may still be applied: ${reason}`,
+    );
   }
 }
 
-/** The text of an error, as the transport reports one of a peer. */
+/** Formats an error the way the transport reports a peer's error. */
 function textOf(error: unknown): string {
   if (error instanceof StoreError) return `STORE ${error.code}`;
   return error instanceof Error ? error.message : String(error);

@@ -14,9 +14,9 @@ export interface RingChangesPorts {
   readonly system: System;
   readonly topology: Topology;
   readonly ballots: Ballots;
-  /** This node's own verdict, within a second. */
+  /** The member's status according to the local failure detector, which reacts within a second. */
   verdict(id: PeerId): Verdict;
-  /** The state that the members agree on by gossip. */
+  /** The member's status according to gossip. */
   gossiped(id: PeerId): Verdict;
 }
 
@@ -27,7 +27,7 @@ export class RingChanges {
     this.#ports = ports;
   }
 
-  /** Whether a change is under way that can end, because no member that it needs is dead. */
+  /** True if a layout change is in progress and is not blocked by a dead member. */
   get isBusy(): boolean {
     const { topology, gossiped } = this.#ports;
     if (!topology.isChanging) return false;
@@ -37,7 +37,8 @@ export class RingChanges {
   }
 
   /**
-   * This and the following methods settle once the change is agreed, and fail with a RedisError.
+   * Proposes that a member leave. Like `weight` and `remove`, resolves once the change is agreed
+   * and rejects with a `RedisError`.
    */
   leave(node: string): Deferred<void> {
     return this.#change(() => ({ kind: 'leave', id: this.#memberOf(node).id }));
@@ -47,12 +48,12 @@ export class RingChanges {
     return this.#change(() => ({ kind: 'weight', id: this.#memberOf(node).id, weight }));
   }
 
-  /** `force`: if there is no majority, remove without it. */
+  /** Removes a dead member. With `force`, does so even if no majority is reachable. */
   remove(node: string, force: boolean): Deferred<void> {
     const change = (): Change => {
       const { id, name } = this.#removableOf(node);
       if (id === this.#ports.topology.selfId || this.#ports.gossiped(id) !== 'down') {
-        throw new RedisError(`ERR ${name} is alive: let it leave, or stop it first`);
+        throw new RedisError(`ERR ${name} is alive: use DYN.RING LEAVE, or stop it first`);
       }
       return { kind: 'remove', id };
     };
@@ -62,12 +63,15 @@ export class RingChanges {
       if (!isUnavailable(error)) throw error;
       const { topology, system } = this.#ports;
       const { layout, members } = this.#proposal([change()]);
-      system.log.warning('a member is removed without a majority', { node });
+      system.log.warning('removing a member without a majority', { node });
       return topology.adopt(layout, members);
     });
   }
 
-  /** What a change would move. Throws a RedisError. */
+  /**
+   * Computes the partition moves that a change would cause. Throws a `RedisError` if the change is
+   * invalid.
+   */
   plan(change: PlannedChange): Plan {
     const { newest } = this.#ports.topology;
     return planOf(newest, this.#layoutAfter([this.#resolved(change)]));
@@ -87,21 +91,25 @@ export class RingChanges {
     return member;
   }
 
-  /** A node that died while it was leaving, or else a member. */
+  /** Finds the node to remove, preferring one that died while leaving over an active member. */
   #removableOf(node: string): Member {
     return this.called(node, (id) => this.isDeadLeaver(id)) ?? this.#memberOf(node);
   }
 
-  /** The node with this name or id, among those that are meant. Throws if there are several. */
+  /**
+   * Finds the node with this name or ID among those that pass `filter`. Throws if several match.
+   */
   called(node: string, isMeant: (id: PeerId) => boolean): Member | undefined {
     const { members } = this.#ports.topology;
     const found = members.filter(({ id, name }) => (id === node || name === node) && isMeant(id));
     if (found.length < 2) return found[0];
     const ids = found.map(({ id }) => id).join(', ');
-    throw new RedisError(`ERR several members are called '${node}': name one by its id (${ids})`);
+    throw new RedisError(
+      `ERR several members are called '${node}': specify one by its ID (${ids})`,
+    );
   }
 
-  /** Whether the node is in no layout any more, and died before it had said that it left. */
+  /** True if the node is no longer in any layout but died before announcing that it had left. */
   isDeadLeaver(id: PeerId): boolean {
     const { topology, gossiped } = this.#ports;
     return topology.isKnown(id) && !topology.isActive(id) && gossiped(id) === 'down';
@@ -112,7 +120,8 @@ export class RingChanges {
   }
 
   /**
-   * Settles once the changes are agreed. `news`: the facts of nodes that are not members yet.
+   * Proposes the changes and resolves once they are agreed. `newMembers` describes any joining
+   * nodes.
    */
   agree(make: () => readonly Change[], news: readonly Member[]): Deferred<void> {
     const { ballots } = this.#ports;
@@ -120,7 +129,8 @@ export class RingChanges {
     try {
       const changes = make();
       if (this.isBusy) throw new RedisError(changeInProgress);
-      // Several members may be dead, so giving one up does not wait for the others.
+      // Removals and replacements are allowed while members are down, because several may be dead
+      // at once.
       const givesUp = changes.every(({ kind }) => kind === 'remove' || kind === 'replace');
       if (!givesUp) this.refuseWhileDown();
       const proposal = this.#proposal(changes, news);
@@ -133,7 +143,7 @@ export class RingChanges {
     }
   }
 
-  /** Refuses a change while a member is down, because it would wait for that member. */
+  /** Throws if any member is down, because a layout change could not complete without it. */
   refuseWhileDown(): void {
     const { topology, verdict } = this.#ports;
     for (const { id, name } of topology.members) {
@@ -167,7 +177,7 @@ export class RingChanges {
   }
 }
 
-/** What DYN.RING PLAN asks about; `node`: its name or id. */
+/** A change to be previewed by DYN.RING PLAN. `node` is a member's name or ID. */
 export type PlannedChange =
   | { readonly kind: 'leave' | 'remove'; readonly node: string }
   | { readonly kind: 'weight'; readonly node: string; readonly weight: number }

@@ -1,54 +1,58 @@
 /**
- * The time by which a ring goes: expiry, stamps, TIME. Wall clocks of machines differ and may jump.
- * So each member counts on from its own monotonic clock, and steers by what pings tell:
+ * Ring time: the shared clock used for expiry, timestamps and TIME. Wall clocks differ between
+ * machines and can jump, so each member advances ring time with its monotonic clock and slews it
+ * using the readings in pings:
  *
- *   agreement   toward the median of the members' ring times, at most 2 ms a second
- *   truth       toward the median of the wall clocks, at most 0.5 ms a second
+ * - toward the median of the members' ring times, by at most 2 ms per second
+ * - toward the median of their wall clocks, by at most 0.5 ms per second
  *
- * Both are far slower than time itself, so ring time never runs backwards. One clock that jumps
- * changes nothing. If most of them say that the ring is more than a second off, it jumps there. A
- * node that starts takes over the time of those that serve. One that is alone in its ring goes by
- * its own wall clock, as Redis does.
+ * These rates are small, so slewing never moves ring time backwards. A jump in one wall clock has
+ * no effect. If most wall clocks are more than a second from ring time, it steps to match them. A
+ * starting node adopts the time of the serving members. A single-node ring uses its wall clock, as
+ * Redis does.
  */
 import type { Clock } from '../../base/runtime/ports.ts';
 import { clockErrorMaxMs, clockErrorMs, medians } from './clock-watch.ts';
 
-/** What a ping says of its sender's clocks, ms since 1970. */
+/** The clock values in a ping, as Unix time in ms. */
 export interface Told {
   readonly wallMs: number;
   readonly ringMs: number;
-  /** Whether it coordinates; until then it may still set its ring time. */
+  /** True if the sender is coordinating. Until then it may still reset its ring time. */
   readonly isServing: boolean;
 }
 
-/** The clocks of a member, as far as they are ahead of this node's monotonic clock. */
+/** A member's clocks, expressed as offsets from this node's monotonic clock. */
 interface Reading extends Told {
-  /** It is right within so much, either way. */
+  /** Maximum measurement error in either direction. */
   readonly errorMs: number;
   readonly atMs: number;
 }
 
 const agreementRate = 0.002;
 const truthRate = 0.0005;
-/** Two members may drift apart by so much, with the drift of their monotonic clocks. */
+/** Maximum rate at which two members drift apart, including the drift of their monotonic clocks. */
 const driftRate = 2 * (agreementRate + truthRate) + 0.0005;
-/** A standstill is not made up for at once. */
+/**
+ * Caps the interval used for one adjustment, so that a process pause does not cause a large
+ * correction.
+ */
 const stepMsMax = 1000;
 const beginningErrorMs = 5;
-/** Whole milliseconds are told. */
+/** Compensates for pings carrying whole milliseconds. */
 const roundingMs = 0.5;
 
 export class RingClock implements Clock {
-  /** The clock of this machine. */
+  /** The local machine's clock. */
   readonly own: Clock;
   readonly #readings = new Map<number, Reading>();
-  /** Ring time against the own monotonic clock; undefined: this node is alone. */
+  /** Ring time minus the local monotonic time. Undefined in a single-node ring. */
   #aheadMs: number | undefined;
   #latestMs = 0;
-  /** Calls of `timeUs` in this millisecond. */
+  /** Counts the calls to `timeUs` within the current millisecond. */
   #told = { ms: 0, count: 0 };
   #steeredAtMs = 0;
-  /** How far ring times were apart when this node last steered. */
+  /** The largest difference from a peer's ring time at the last adjustment. */
   #spreadMs = 0;
 
   constructor(own: Clock) {
@@ -63,7 +67,7 @@ export class RingClock implements Clock {
     return this.own.processorMs();
   }
 
-  /** Ring time. */
+  /** Returns ring time in milliseconds. */
   wallMs(): number {
     if (this.#aheadMs === undefined) return this.own.wallMs();
     const nowMs = Math.floor(this.own.monotonicMs() + this.#aheadMs);
@@ -72,8 +76,8 @@ export class RingClock implements Clock {
   }
 
   /**
-   * Ring time in microseconds. Clocks tell milliseconds: within one the calls are counted, so that
-   * no two get the same.
+   * Returns ring time in microseconds. The clock has millisecond resolution, so a call counter
+   * supplies the last three digits to keep the results distinct.
    */
   timeUs(): number {
     const ms = this.wallMs();
@@ -82,14 +86,17 @@ export class RingClock implements Clock {
     return 1000 * ms + Math.min(count, 999);
   }
 
-  /** The ring time of any other member differs by less. */
+  /** An upper bound on the difference between this node's ring time and any other member's. */
   get spreadMs(): number {
     if (this.#aheadMs === undefined) return 0;
     const sinceMs = this.own.monotonicMs() - this.#steeredAtMs;
     return Math.min(clockErrorMaxMs, Math.ceil(this.#spreadMs + sinceMs * driftRate));
   }
 
-  /** Takes a ping, or an answer to one, that was sent after that moment of the monotonic clock. */
+  /**
+   * Records the clocks from a ping or ping reply that was sent after the local monotonic time
+   * `sentAfterMs`.
+   */
   hear(member: number, { wallMs, ringMs, isServing }: Told, sentAfterMs: number): void {
     const atMs = this.own.monotonicMs();
     const sentMs = (atMs + sentAfterMs) / 2 - roundingMs;
@@ -101,14 +108,16 @@ export class RingClock implements Clock {
     }
   }
 
-  /** How far this node's wall clock is ahead of the median of all, or of the only other one, ms. */
+  /**
+   * How far this node's wall clock is ahead of the median, or ahead of its peer if it has only one.
+   */
   get offsetMs(): number {
     const offsetsMs = [...this.#readings.values()].map(({ wallMs }) => this.#ownAheadMs - wallMs);
     const [first = 0] = offsetsMs;
     return Math.round(offsetsMs.length === 1 ? first : clockErrorMs(offsetsMs));
   }
 
-  /** How far this node's wall clock is ahead of those of these members at least, ms. */
+  /** Returns this node's wall-clock lead over each member, reduced by the measurement error. */
   offsetsMs(members: readonly number[]): readonly number[] {
     return this.#of(members).map(({ wallMs, errorMs }) => {
       const offsetMs = this.#ownAheadMs - wallMs;
@@ -117,16 +126,16 @@ export class RingClock implements Clock {
   }
 
   /**
-   * Whether the clocks of these members are known so well that this node may begin: what it is off
-   * by then takes long to steer away. One slow ping is enough to know them badly.
+   * True if the members' clocks have been measured precisely enough to initialize ring time. An
+   * initial error takes a long time to slew away, and one slow ping gives a poor measurement.
    */
   knows(members: readonly number[]): boolean {
     return this.#of(members).every(({ errorMs }) => errorMs <= beginningErrorMs);
   }
 
   /**
-   * Before this node serves. `others`: the members that are there. A ring that starts as a whole
-   * begins at the median of its wall clocks.
+   * Initializes ring time from the live members in `others`. Call it before serving. If the whole
+   * ring is starting, uses the median wall clock.
    */
   begin(others: readonly number[]): void {
     const ownMs = this.#ownAheadMs;
@@ -138,7 +147,7 @@ export class RingClock implements Clock {
     this.#measure(this.#of(others));
   }
 
-  /** Call it all the time. `others`: the members that are there. */
+  /** Adjusts ring time toward the live members in `others`. Call it periodically. */
   steer(others: readonly number[]): void {
     const readings = this.#of(others).filter(({ isServing }) => isServing);
     const nowMs = this.own.monotonicMs();
@@ -155,7 +164,7 @@ export class RingClock implements Clock {
     this.#measure(readings);
   }
 
-  /** All other members have left. */
+  /** Reverts to the local wall clock after all other members have left. */
   beAlone(): void {
     this.#aheadMs = undefined;
     this.#readings.clear();
@@ -189,12 +198,18 @@ function errorAt({ errorMs, atMs }: Reading, nowMs: number): number {
   return errorMs + (nowMs - atMs) * driftRate;
 }
 
-/** What a clock may show that is nearest to this: what may be an error is not followed. */
+/**
+ * Returns the value within the reading's error bounds that is closest to `toMs`, so that
+ * measurement noise is not followed.
+ */
 function nearest(shownMs: number, { errorMs }: Reading, toMs: number): number {
   return Math.max(shownMs - errorMs, Math.min(shownMs + errorMs, toMs));
 }
 
-/** One of the clocks has been set since. */
+/**
+ * True if the new reading is inconsistent with the previous one, which means that a clock was
+ * reset.
+ */
 function contradicts(reading: Reading, known: Reading): boolean {
   const errorMs = reading.errorMs + errorAt(known, reading.atMs);
   return (
@@ -204,19 +219,24 @@ function contradicts(reading: Reading, known: Reading): boolean {
   );
 }
 
-/** Between two the middle; or the earlier one if they are so far apart that one must be wrong. */
+/**
+ * With two medians, returns their midpoint, or the earlier one if they are so far apart that one
+ * must be wrong.
+ */
 function median(values: readonly number[]): number {
   const [low, high] = medians(values);
   return high - low > clockErrorMaxMs ? low : (low + high) / 2;
 }
 
-/** How far it is to the nearer median; between two it is nothing. */
+/** Returns the signed distance to the nearer median, or 0 if the value lies between the two. */
 function distanceToMedian(value: number, values: readonly number[]): number {
   const [low, high] = medians(values);
   return Math.max(low, Math.min(high, value)) - value;
 }
 
-/** A small distance is made up for in steps. */
+/**
+ * Limits a small correction to `maxStepMs`. A correction of more than a second is applied in full.
+ */
 function step(distanceMs: number, mostMs: number): number {
   if (Math.abs(distanceMs) > clockErrorMaxMs) return distanceMs;
   return Math.max(-mostMs, Math.min(mostMs, distanceMs));

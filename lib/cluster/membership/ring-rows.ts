@@ -1,19 +1,20 @@
 /**
- * What a node remembers of its ring, in rows of its own storage:
+ * Persists a node's ring membership in metadata rows:
  *
- *   node        u8 1 | node id (20): drawn before the node talks to others, so that a founder can
- *               name it; on the disk before it is said
- *   identity    see `identity.ts`; kept twice, and once more in a row of its own family while the
- *               node is its whole ring, which can be founded again with it
+ *   node        u8 1 | node id (20); synced before the node contacts any peer, so that the
+ *               ring's creator can list it
+ *   identity    see `identity.ts`; stored twice. A single-node ring keeps a third copy in a
+ *               separate key family, from which the ring can be recreated
  *   ring-0, -1  u8 2 | varint generation | table (ring-table.ts)
- *   joining     addresses of nodes whose ring this empty node is to join, in the syntax of `seeds`
- *   incarnation varint: how often this node has started; kept twice
+ *   joining     addresses of the ring that this empty node is to join, in `seeds` syntax
+ *   incarnation varint: number of times this node has started; stored twice
  *
- * The table is written to the two ring rows in turn, so the row that holds generation g is number
- * g mod 2, and damage to one leaves the other. A lost table is never replaced by a fresh ring.
+ * The table alternates between the two ring rows (generation g is in row g mod 2), so one survives
+ * if the other is corrupted. A lost table is never replaced with a new ring.
  *
- * Identity and ring are written in one batch: then the node belongs to a ring. Rings of one of the
- * first version have nothing but `identity`; `node` and `identity` without a table is a lost ring.
+ * A node belongs to a ring once the identity and the table are written, which happens in one batch.
+ * Single-node rings in the oldest format have only `identity`. If `node` and `identity` exist
+ * without a table, the table has been lost.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -48,9 +49,9 @@ import { decodeRing, encodeRing, type RingTable } from './ring-table.ts';
 
 const nodeFormat = 1;
 const ringFormat = 2;
-/** The rows that hold generations, in turn. */
+/** The two rows that store alternate generations of the ring table. */
 export const ringNames = ['ring-0', 'ring-1'] as const;
-/** The promises of this node about the next layout: see `ballots.ts`. */
+/** The row that stores this node's Paxos acceptor state (see `ballots.ts`). */
 export const ballotRow = 'ballot';
 const names = {
   node: 'node',
@@ -59,7 +60,9 @@ const names = {
   incarnation: 'incarnation',
 } as const;
 
-/** A node's membership in a ring: stored in several rows, offered in one message. */
+/**
+ * A node's identity and ring table. They are stored in separate rows but offered in one message.
+ */
 export interface RingMembership {
   readonly identity: Identity;
   readonly ring: RingTable;
@@ -73,16 +76,16 @@ export interface Memory {
 }
 
 export interface Generation extends RingTable {
-  /** A higher generation is newer. */
+  /** Incremented each time the table is written. */
   readonly generation: number;
 }
 
-/** The newest generation of each store, known after the first read. */
+/** The latest ring table generation in each store, set by the first read. */
 const generations = new WeakMap<Store, number>();
 
 /**
- * Call it before writing any row of the ring. Throws an IdentityError if a row cannot be read.
- * `spare`: what else is known of a node that was alone.
+ * Loads the stored membership, and must be called before any ring row is written. Throws an
+ * `IdentityError` if a row is unreadable. `backup` is a fallback identity for a single-node ring.
  */
 export async function readMemory(store: Store, system: System, spare?: Identity): Promise<Memory> {
   const kept = await readRow(store, aloneKey, decodeIdentity);
@@ -93,7 +96,9 @@ export async function readMemory(store: Store, system: System, spare?: Identity)
   } catch (error) {
     if (!(error instanceof LostFact) || alone === undefined) throw error;
   }
-  system.log.warning('what this node knew of its ring is lost: it was alone, and goes on alone');
+  system.log.warning(
+    'the ring metadata is lost; recreating this single-node ring from its saved identity',
+  );
   generations.set(store, 0);
   return { nodeId: undefined, identity: alone, ring: undefined, joining: undefined };
 }
@@ -106,7 +111,7 @@ async function readRows(store: Store, system: System): Promise<Memory> {
   const nodeId = node === damaged ? identity?.nodeId : node;
   if (node === damaged) {
     if (nodeId === undefined) throw damageOf('identity');
-    // It is all that is left once this node forgets its ring to join another.
+    // Repair this row, because it is the only copy of the node ID if the node later switches rings.
     await store.write([sealNode(nodeId, system)]).then(nothing, nothing);
   }
   const newest = await readGenerations(store, system);
@@ -116,7 +121,7 @@ async function readRows(store: Store, system: System): Promise<Memory> {
   return { nodeId, identity, ring: newest && tableOf(newest), joining };
 }
 
-/** A damaged row is written anew from the other one. */
+/** Returns the newest ring table, and repairs a corrupt row from the other one. */
 async function readGenerations(store: Store, system: System): Promise<Generation | undefined> {
   let newest: Generation | undefined;
   let bad: string | undefined;
@@ -129,12 +134,12 @@ async function readGenerations(store: Store, system: System): Promise<Generation
   if (bad === undefined) return newest;
   if (newest === undefined) throw damageOf('ring');
   const fields = { row: bad, kept: newest.generation };
-  system.log.warning('one of two tables of the ring is damaged', fields);
+  system.log.warning('one of the two copies of the ring table is damaged', fields);
   await store.write(sealRing(store, tableOf(newest), system)).then(nothing, nothing);
   return newest;
 }
 
-/** Settles when the row is on the disk, as do the next three functions. */
+/** Stores the node ID. Resolves once it is durable. */
 export function rememberNode(store: Store, nodeId: Buffer, system: System): Deferred<void> {
   return writeSynced(store, [sealNode(nodeId, system)]);
 }
@@ -152,7 +157,10 @@ export function rememberRing(
   ]);
 }
 
-/** Directories of the first version do not have this row. */
+/**
+ * Writes or removes the extra identity copy of a single-node ring, which the oldest directory
+ * format lacks.
+ */
 export function rememberWhetherAlone(
   store: Store,
   membership: RingMembership,
@@ -167,7 +175,7 @@ function sealAlone({ identity, ring }: RingMembership, { hashes }: System): Chan
   return sealFact(aloneKey, encodeIdentity(identity), hashes.crc32);
 }
 
-/** Stores a ring of one. The node row makes sure that a loss of the table is noticed. */
+/** Stores a single-node ring. The node row ensures that a lost table is detected. */
 export function rememberAlone(
   store: Store,
   membership: RingMembership,
@@ -178,8 +186,8 @@ export function rememberAlone(
 }
 
 /**
- * Forgets the ring of this node, which will join the ring of this seed, and the flushes of the old
- * one: the new one would take them for its own, and lose what it holds.
+ * Deletes this node's ring so that it can join the seed's. Flush timestamps are deleted too,
+ * because the new ring would adopt them and lose its data.
  */
 export function forgetRing(store: Store, seed: string, { hashes }: System): Deferred<void> {
   return writeSynced(store, [
@@ -192,7 +200,9 @@ export function forgetRing(store: Store, seed: string, { hashes }: System): Defe
   ]);
 }
 
-/** Stores addresses that this node must consult until it has a ring. Settles once durable. */
+/**
+ * Stores addresses that this node must consult until it has a ring. Resolves once they are durable.
+ */
 export function rememberSeeds(
   store: Store,
   seeds: readonly string[],
@@ -201,14 +211,17 @@ export function rememberSeeds(
   return writeSynced(store, [sealMeta(names.joining, Buffer.from(seeds.join(',')), hashes.crc32)]);
 }
 
-/** Stores facts of members. Losing them does no harm, because the members repeat them. */
+/**
+ * Stores updated member info without syncing. Losing it is harmless, because members announce it
+ * again.
+ */
 export function rememberMembers(store: Store, ring: RingTable, system: System): Deferred<void> {
   return store.write(sealRing(store, ring, system));
 }
 
 /**
- * Counts the starts of this node, this one included; settles when the number is on the disk. If
- * that is full, the next start uses the number again, until the members say that it is not new.
+ * Increments the boot counter and resolves with it once it is durable. If the disk is full, the
+ * next start reuses the number until gossip shows that it is outdated.
  */
 export async function nextBootEpoch(store: Store, system: System): Promise<number> {
   const last = (await readKept(store, names.incarnation, decodeEpoch, system)) ?? 0;
@@ -229,10 +242,10 @@ function sealNode(nodeId: Buffer, { hashes }: System): Change {
   return sealMeta(names.node, Buffer.concat([Buffer.of(nodeFormat), nodeId]), hashes.crc32);
 }
 
-/** Overwrites the older of the two rows, or the damaged one; the first time both. */
+/** Returns the change that overwrites the older or corrupt ring row. The first write fills both. */
 function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly Change[] {
   const last = generations.get(store);
-  assert(last !== undefined, 'the ring rows are read before they are written');
+  assert(last !== undefined, 'the ring rows must be read before they are written');
   const table = encodeRing(ring);
   const news = last === 0 ? [1, 2] : [last + 1];
   generations.set(store, news.at(-1) ?? last);
@@ -243,14 +256,15 @@ function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly C
 }
 
 /**
- * Decodes the body of a row. Throws a CodecError, or an IdentityError if it has another version.
+ * Decodes a ring row. Throws a `CodecError` if it is malformed, or an `IdentityError` if its format
+ * is unsupported.
  */
 export function decodeGeneration(bytes: Buffer): Generation {
-  const reader = new ByteReader('the ring of this node', bytes);
+  const reader = new ByteReader('the stored ring table', bytes);
   const format = reader.byte();
   if (format !== ringFormat) {
     throw new IdentityError(
-      `the ring of this node has format ${format}, this version knows ${ringFormat}`,
+      `the stored ring table has format ${format}, but this version supports only ${ringFormat}`,
     );
   }
   const generation = reader.varint();
@@ -259,7 +273,7 @@ export function decodeGeneration(bytes: Buffer): Generation {
 
 function decodeNodeId(bytes: Buffer): Buffer {
   const reader = new ByteReader('the node id', bytes);
-  if (reader.byte() !== nodeFormat) throw reader.error('has a format that is not known');
+  if (reader.byte() !== nodeFormat) throw reader.error('has an unknown format');
   const nodeId = reader.bytes(nodeIdBytes);
   reader.finish();
   return nodeId;

@@ -1,9 +1,10 @@
 /**
- * What a member knows of its ring: the layouts, how far it is with them, and the members.
+ * The ring table: a node's active layouts, its progress through a layout change, and the known
+ * members.
  *
- *   table = varint layouts, each: varint length, layout
- *           | varint reading | varint pending, each: varint, the distance from the one before
- *           | varint members, each: id 20 bytes, facts
+ *   table = varint layout count, each: varint length, layout
+ *           | varint read version | varint pending count, each: varint delta from the previous
+ *           | varint member count, each: id (20), member info
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -14,29 +15,32 @@ import { readFacts, writeFacts } from '../gossip/member-facts.ts';
 import { nodeIdBytes } from './identity.ts';
 
 const memberRoomBytes = 64;
-/** The most layouts at once: a change, and further ones that give up members which hold it up. */
+/**
+ * Maximum number of active layouts. A change blocked by dead members can be followed by further
+ * changes that remove them.
+ */
 const layoutsMax = 16;
 
 export interface RingTable {
-  /** The active layouts, oldest first; a single one at rest. */
+  /** The active layouts, oldest first. There is only one unless a change is in progress. */
   readonly layouts: readonly Layout[];
-  /** The version of the layout that is read from. */
+  /** The layout version used for reads. */
   readonly reading: number;
-  /** Partitions of the newest layout that this node has yet to fill, ascending. */
+  /** Partitions of the newest layout that this node still has to bootstrap, in ascending order. */
   readonly pending: readonly number[];
-  /** All known members, also beside the layouts, sorted by id. */
+  /** All known members, including any that are in no active layout, sorted by ID. */
   readonly members: readonly Member[];
 }
 
 export function newestOf({ layouts }: RingTable): Layout {
   const newest = layouts.at(-1);
-  assert(newest !== undefined, 'a ring has a layout');
+  assert(newest !== undefined, 'a ring must have a layout');
   return newest;
 }
 
 export function encodeRing(table: RingTable): Buffer {
   const fault = faultOfTable(table);
-  assert(fault === undefined, `a table is sound before it is stored: ${fault}`);
+  assert(fault === undefined, `cannot encode an invalid ring table: ${fault}`);
   const layouts = table.layouts.map(encodeLayout);
   const roomBytes = layouts.reduce((total, { length }) => total + length + 8, 16);
   const writer = new ByteWriter(roomBytes + table.members.length * memberRoomBytes).varint(
@@ -57,9 +61,9 @@ export function encodeRing(table: RingTable): Buffer {
   return writer.done();
 }
 
-/** Throws a CodecError. Shares no memory with the bytes. */
+/** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
 export function decodeRing(bytes: Buffer): RingTable {
-  const reader = new ByteReader('a ring', bytes);
+  const reader = new ByteReader('a ring table', bytes);
   const layouts = readMany(reader, () => decodeLayout(reader.bytes(reader.varint())));
   const reading = reader.varint();
   let last = 0;
@@ -74,11 +78,11 @@ export function decodeRing(bytes: Buffer): RingTable {
   reader.finish();
   const table = { layouts, reading, pending, members };
   const fault = faultOfTable(table);
-  if (fault !== undefined) throw reader.error(`is wrong: ${fault}`);
+  if (fault !== undefined) throw reader.error(`is invalid: ${fault}`);
   return table;
 }
 
-/** Does not allocate by the announced count: the bytes run out first. */
+/** Reads a counted list without preallocating, so a bogus count just runs out of input. */
 function readMany<T>(reader: ByteReader, read: () => T): readonly T[] {
   const values: T[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) values.push(read());
@@ -89,15 +93,19 @@ function faultOfTable({ layouts, reading, pending, members }: RingTable): string
   const [first] = layouts;
   if (first === undefined || layouts.length > layoutsMax) return `${layouts.length} layouts`;
   if (layouts.some(({ version }, index) => version !== first.version + index)) {
-    return 'layouts that are far';
+    return 'layout versions are not consecutive';
   }
-  if (layouts.every(({ version }) => version !== reading)) return `reading ${reading}`;
+  if (layouts.every(({ version }) => version !== reading))
+    return `read layout ${reading} is not active`;
   const { partitions } = first;
-  if (!isAscending(pending) || (pending.at(-1) ?? 0) >= partitions) return 'pending partitions';
-  if (!isAscending(members.map(({ id }) => id))) return 'members that are not sorted';
+  if (!isAscending(pending) || (pending.at(-1) ?? 0) >= partitions)
+    return 'pending partitions are unsorted or out of range';
+  if (!isAscending(members.map(({ id }) => id))) return 'members are not sorted';
   const known = new Set(members.map(({ id }) => id));
   const isKnown = (id: string): boolean => known.has(id);
-  return layouts.every((layout) => layout.members.every(isKnown)) ? undefined : 'a stranger';
+  return layouts.every((layout) => layout.members.every(isKnown))
+    ? undefined
+    : 'a layout lists an unknown member';
 }
 
 function isAscending<T>(values: readonly T[]): boolean {

@@ -7,7 +7,7 @@ export interface ResolvedSeed {
   readonly seed: PeerAddress;
   /** Empty until the name has been resolved. */
   readonly addresses: readonly PeerAddress[];
-  /** The name stands for several nodes, so it cannot serve as the host of one member. */
+  /** True if the name resolves to several nodes, so it cannot be used as one member's host. */
   readonly isShared: boolean;
 }
 
@@ -18,7 +18,9 @@ interface Entry extends ResolvedSeed {
   readonly listedAtMs: Map<string, number>;
 }
 
-/** How long an address outlives its last mention: each DNS answer may be a different subset. */
+/**
+ * How long an address is kept after DNS last returned it. Each answer may be a different subset.
+ */
 export const addressTtlMs = 10_000;
 
 export class SeedResolver {
@@ -27,7 +29,7 @@ export class SeedResolver {
   readonly #entries: readonly Entry[];
   #onChange: (() => void) | undefined;
 
-  /** `expectedNodes`: the value of `bootstrap-expect`. */
+  /** `expectedNodes` is the value of `bootstrap-expect`. */
   constructor(
     ports: { readonly transport: Transport; readonly system: System },
     seeds: readonly PeerAddress[],
@@ -44,7 +46,7 @@ export class SeedResolver {
     }));
   }
 
-  /** A live view, in the order of the configuration. */
+  /** A live view of the resolved seeds, in configuration order. */
   get seeds(): readonly ResolvedSeed[] {
     return this.#entries;
   }

@@ -92,14 +92,20 @@ export class Seeds {
     });
   }
 
-  /** Adds a node that proposed a ring with this one. Returns the addresses of all such nodes. */
+  /**
+   * Records a node that proposed creating a ring with this node. Returns the addresses of all
+   * proposers.
+   */
   addProposer(id: PeerId, reported: PeerAddress): readonly PeerAddress[] {
     const address = this.#workingAddress(id) ?? reported;
     this.#proposers.set(nameOfAddress(address), { id, address, isRequired: true });
     return [...this.#proposers.values()].map((proposer) => proposer.address);
   }
 
-  /** The nodes to report to peers. Silent ones are left out so that stale addresses expire. */
+  /**
+   * Returns the nodes to report to peers. Unresponsive nodes are omitted so that stale addresses
+   * expire.
+   */
   contacts(): readonly Contact[] {
     const answering = this.peers().flatMap((id) => {
       const address = this.#workingAddress(id);
@@ -108,14 +114,17 @@ export class Seeds {
     return [...answering, ...this.#proposers.values()];
   }
 
-  /** Records the node at an address, which may be this one. */
+  /** Records which node, possibly this node itself, was reached at an address. */
   connected(peer: PeerId, address: PeerAddress): void {
     const name = nameOfAddress(address);
     this.#lastPeerAt.delete(name);
     this.#lastPeerAt.set(name, peer);
   }
 
-  /** Notes an introduction; true if it is news. */
+  /**
+   * Stores a peer's introduction. Returns true if it is new, or if its `bootstrap` or ring status
+   * changed.
+   */
   note(peer: PeerId, said: Introduction): boolean {
     const isNews = !isSame(this.#said.get(peer), said);
     this.#said.set(peer, said);
@@ -125,7 +134,8 @@ export class Seeds {
   }
 
   /**
-   * Forgets the introduction. The addresses stay, because one of two rests while the other is used.
+   * Discards a peer's introduction. Its addresses are kept, because a second address stays idle
+   * while the first is connected.
    */
   forget(peer: PeerId): void {
     this.#said.delete(peer);
@@ -135,7 +145,7 @@ export class Seeds {
     return [...this.#lastPeerAt.values()].includes(peer);
   }
 
-  /** The host that leads to a node: a seed name that stands for it alone, or else an address. */
+  /** Returns a node's host: a seed name that resolves only to that node, or else its IP address. */
   hostOf(peer: PeerId): string | undefined {
     const own = this.#options.seeds.find(({ addresses, isShared }) => {
       const nodes = this.#nodesAt(addresses);
@@ -144,17 +154,20 @@ export class Seeds {
     return (own?.seed ?? this.#addressOf(peer))?.host;
   }
 
-  /** The host of this node among the seeds, or else as its peers see it. */
+  /** This node's host as listed in the seeds, or else as its peers report it. */
   get ownHost(): string | undefined {
     return this.hostOf(this.#id) ?? this.#reportedHost;
   }
 
-  /** The peers that have been reached, each once. */
+  /** Returns the distinct peers that have been reached. */
   peers(): readonly PeerId[] {
     return this.#nodesAt(this.addresses).filter((peer) => peer !== this.#id);
   }
 
-  /** The founding members. Their host is the announced one, or else the one that led there. */
+  /**
+   * Returns the other initial members of a new ring, each with its announced host or else the host
+   * that was dialled.
+   */
   members(): readonly Member[] {
     return this.peers().flatMap((id) => {
       const facts = this.#said.get(id)?.facts;
@@ -191,7 +204,10 @@ export class Seeds {
     return this.#clock.monotonicMs() - this.#grewAtMs < settleMs;
   }
 
-  /** One line for each silent node of a seed. A node need only answer in one address family. */
+  /**
+   * Returns a message for each unresponsive node of a seed. A node need only answer in one address
+   * family.
+   */
   #silentNodes({ seed, addresses }: ResolvedSeed): readonly string[] {
     if (addresses.length === 0) return [`${nameOfAddress(seed)}: name not resolved yet`];
     const listed = largerFamily(addresses);
@@ -201,7 +217,10 @@ export class Seeds {
     return silent.slice(0, Math.max(0, listed.length - count)).map(noAnswer);
   }
 
-  /** Why the peer at this address keeps this node from creating the ring, if it does. */
+  /**
+   * Returns the reason, if any, why the peer at this address prevents this node from creating the
+   * ring.
+   */
   #objection(address: PeerAddress): readonly string[] {
     const name = nameOfAddress(address);
     const peer = this.#lastPeerAt.get(name) ?? '';
@@ -209,9 +228,11 @@ export class Seeds {
     const said = this.#said.get(peer);
     if (said === undefined) return [];
     if (!this.#options.bootstrap) {
-      return said.bootstrap ? [`${name}: to found`] : [`${name}: empty too, no bootstrap`];
+      return said.bootstrap
+        ? [`${name}: to create the ring`]
+        : [`${name}: empty too, no bootstrap`];
     }
-    return said.bootstrap && peer < this.#id ? [`${name}: to found`] : [];
+    return said.bootstrap && peer < this.#id ? [`${name}: to create the ring`] : [];
   }
 
   #discovered(): readonly Contact[] {
@@ -242,10 +263,10 @@ function noAnswer(address: PeerAddress): string {
   return `${nameOfAddress(address)}: no answer`;
 }
 
-/** In the syntax that `addressesOf` reads. */
+/** Formats an address in the syntax that `parseAddresses` accepts. */
 export const nameOfAddress = addressText;
 
-/** `host:port,[v6]:port`. Throws a RangeError. */
+/** Parses a list such as `host:port,[v6]:port`. Throws a `RangeError` if it is invalid. */
 export function addressesOf(text: string): readonly PeerAddress[] {
   return text
     .split(',')

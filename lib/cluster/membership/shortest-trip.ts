@@ -1,6 +1,6 @@
 /**
- * The shortest round trip of the last moments: what the network takes, without the waits that busy
- * processes add at either end.
+ * Tracks the minimum round-trip time over a sliding window. The minimum reflects network latency
+ * without the queueing delay of busy processes at either end.
  */
 interface Trip {
   readonly atMs: number;
@@ -9,7 +9,10 @@ interface Trip {
 
 export class ShortestTrip {
   readonly #memoryMs: number;
-  /** Each is longer than the one before: a later and shorter one makes an earlier one useless. */
+  /**
+   * Samples in increasing order of duration. A new sample evicts all earlier ones that are at least
+   * as long.
+   */
   readonly #trips: Trip[] = [];
 
   constructor(memoryMs: number) {
@@ -21,7 +24,7 @@ export class ShortestTrip {
     this.#trips.push({ atMs, ms });
   }
 
-  /** undefined: there was none lately. */
+  /** Returns the minimum within the window, or undefined if it has no samples. */
   lately(nowMs: number): number | undefined {
     while ((this.#trips[0]?.atMs ?? nowMs) < nowMs - this.#memoryMs) this.#trips.shift();
     return this.#trips[0]?.ms;

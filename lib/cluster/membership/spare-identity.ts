@@ -1,10 +1,10 @@
 /**
- * The identity of a node that is its whole ring, once more in a file beside the storage. All rows
- * of a small storage lie in one file of the engine, and without the key of the ring none of the
- * records that are left elsewhere is found. It counts only for `salvage yes`: a node whose storage
- * has gone must not begin anew by itself.
+ * Keeps a backup of a single-node ring's identity in a file next to the database. A small database
+ * fits in one LevelDB file, and if the ring key is lost with it, no surviving record can be looked
+ * up. The backup is used only with `salvage yes`, because a node that has lost its storage must not
+ * silently start empty.
  *
- *   file = a sealed row: see `identity.ts`
+ * The file contains one checksummed row, encoded as in `identity.ts`.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -26,14 +26,17 @@ export class SpareIdentity {
     this.#system = system;
   }
 
-  /** undefined: there is none, or it is damaged. */
+  /** Returns undefined if the file is missing or corrupt. */
   async read(): Promise<Identity | undefined> {
     const row = await this.#files.read(fileName);
     if (row === undefined || !isSound(fileKey, row, this.#system.hashes.crc32)) return undefined;
     return decodeIdentity(row.subarray(bodyStart, bodyEnd(row)));
   }
 
-  /** Keeps the file as long as the node is alone; settles when it is so now. */
+  /**
+   * Keeps the file present exactly while this node is the only member. Resolves once it reflects
+   * the current state.
+   */
   follow(topology: Topology): Promise<void> {
     let wasAlone: boolean | undefined;
     const look = (): void => {
@@ -47,7 +50,10 @@ export class SpareIdentity {
     return this.#last;
   }
 
-  /** A failure leaves the rows of the storage, which are enough while nothing is damaged. */
+  /**
+   * Writes or deletes the backup. A failure is only logged, because the database rows suffice
+   * unless they are corrupted.
+   */
   async #keep(identity: Identity | undefined): Promise<void> {
     try {
       const row = await this.#files.read(fileName);
@@ -59,7 +65,7 @@ export class SpareIdentity {
       if (row?.equals(wanted) !== true) await this.#files.write(fileName, wanted, true);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      this.#system.log.verbose('the spare identity could not be written', { code: error.code });
+      this.#system.log.verbose('could not write the identity backup', { code: error.code });
     }
   }
 

@@ -1,13 +1,13 @@
 /**
- * Whether this node may serve its clients at all. There are states that only the operator can end;
- * until then a clear refusal is better than an answer that may be wrong (rule: no guessing). It is
- * in the log as well.
+ * Tracks conditions that stop this node from serving clients until an operator intervenes. In these
+ * states the node logs the reason and returns a clear error instead of a reply that may be wrong
+ * (rule: no guessing).
  */
 import type { Log } from '../../base/runtime/ports.ts';
 
 export interface Refusal {
   readonly of: 'everything' | 'writes';
-  /** A whole RESP error text. */
+  /** The complete RESP error, including its prefix. */
   readonly text: string;
 }
 
@@ -25,30 +25,37 @@ export class Standing {
     return this.#refusal;
   }
 
-  /** This node has founded a ring of its own, and another ring has its member of that name here. */
+  /**
+   * Called when this node has created a new ring although an existing ring expects its member
+   * `name` at this address.
+   */
   lostDisk(name: string): void {
     this.#refuse(
       'everything',
-      `this node has lost its data: it is ${name} of a ring that exists; start it empty with ` +
-        `seeds and --replace-node ${name}`,
+      `this node has lost its data: it was member ${name} of an existing ring; restart it ` +
+        `with an empty data directory, seeds and --replace-node ${name}`,
     );
   }
 
   removed(): void {
-    this.#refuse('everything', 'this node was removed from its ring: start it empty');
+    this.#refuse(
+      'everything',
+      'this node was removed from its ring: restart it with an empty data directory',
+    );
   }
 
   left(): void {
-    const text = 'this node has left its ring: start it empty to join again';
+    const text =
+      'this node has left its ring: restart it with an empty data directory to join again';
     this.#refuse('everything', text, 'notice');
   }
 
-  /** Two processes run under this node's id. */
+  /** Called when another process is running under this node's ID. */
   twin(): void {
     this.#refuse(
       'writes',
-      'two processes run as this node, on copies of one data directory: stop both, empty one ' +
-        'directory, start again',
+      'two processes run as this node, on copies of one data directory: stop both, empty ' +
+        'one of the directories and restart',
     );
   }
 

@@ -1,20 +1,20 @@
 /**
- * The active layouts of this node, and the steps from one to the next (rule: layout change).
+ * Tracks this node's active layouts and drives the transition between them (rule: layout change).
  *
- *   at rest      one layout, written to and read from
- *   adopted      [v, v+1]: writes go to the owners of both; reads still to those of v. A new owner
- *                fills the partitions it did not own before.
- *   complete     every member of v+1 has filled what it must: reads go to v+1
- *   retired      every member of either reads from v+1: v is forgotten, at rest again
+ *   stable    one layout serves both reads and writes
+ *   adopted   [v, v+1]: writes go to the owners in both, reads to the owners in v;
+ *             new owners bootstrap the partitions that they gained
+ *   complete  every member of v+1 has finished bootstrapping, so reads move to v+1
+ *   retired   every member of either layout reads from v+1, so v is dropped
  *
- * A member that dies in between holds up the next step until it is back, or until a further change
- * gives it up: [v, v+1, v+2], where v+1 may never be read from.
+ * A member that dies during a change blocks the next step until it returns or a further change
+ * removes it. That gives [v, v+1, v+2], where v+1 may never serve reads.
  *
- * Members tell each other their progress in every ping (`Trackers`), so each takes these steps by
- * itself, in a safe order: no member reads from a layout before all owners are filled, and none
- * forgets a layout while another one reads from it. Removed members are not waited for.
+ * Every ping carries the sender's `LayoutProgress`, so each member advances independently but
+ * safely: none reads from a layout before all its owners have their data, and none retires a layout
+ * that another still reads from. Removed members are not waited for.
  *
- * Invariant: an adopted layout is on the disk before anything depends on it.
+ * Invariant: an adopted layout is on disk before anything depends on it.
  */
 import { after, type Deferred, type Later, nothing } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -27,14 +27,14 @@ import type { Identity } from './identity.ts';
 import { type RingMembership, rememberMembers, rememberRing } from './ring-rows.ts';
 import { newestOf, type RingTable } from './ring-table.ts';
 
-/** The progress of a node, as versions of layouts; each only grows. */
+/** A node's progress through layout changes, as monotonically increasing layout versions. */
 export interface Trackers {
-  /** The newest layout that it writes to. */
+  /** The newest layout that the node writes to. */
   readonly adopted: number;
-  /** The newest layout for which it holds everything that it owns. */
+  /** The newest layout for which the node has the data of all its partitions. */
   readonly complete: number;
   readonly reading: number;
-  /** The oldest layout that it writes to. */
+  /** The oldest layout that the node still writes to. */
   readonly oldest: number;
 }
 
@@ -46,16 +46,18 @@ export class Topology {
   readonly #store: Store;
   readonly #system: System;
   readonly #peers = new Map<PeerId, Trackers>();
-  /** Of the processes that have said these. */
+  /** The boot nonce of the process that reported each entry in `#peers`. */
   readonly #nonces = new Map<PeerId, number>();
   readonly #listeners: (() => void)[] = [];
-  /** The table in force. */
+  /** The ring table currently in effect. */
   #table: RingTable;
-  /** The table being stored. It contains changes that come into force once they are on the disk. */
+  /** The table being written, including changes that take effect only once they are durable. */
   #ahead: RingTable;
-  /** The newest layout for which this node held everything before the current one was adopted. */
+  /** The newest layout for which this node had all its data before it adopted the current one. */
   #completeBefore: number;
-  /** This process has seen a layout retire, and not yet that all members have retired it. */
+  /**
+   * True from when this process retires a layout until all members report having retired it too.
+   */
   #hasRetired = false;
   #isEmptied = false;
   #adopting: Deferred<void> | undefined;
@@ -73,7 +75,7 @@ export class Topology {
     this.#completeBefore = Math.min(this.oldest.version, this.newest.version - 1);
   }
 
-  /** The ids of all members, those that are leaving included. */
+  /** The IDs of all members, including any that are leaving. */
   get #ids(): ReadonlySet<PeerId> {
     const { members } = this.#table;
     if (this.#known.members !== members) {
@@ -107,13 +109,13 @@ export class Topology {
     return this.layouts.length > 1;
   }
 
-  /** The members that the newest layout has added. */
+  /** The members added by the layout change in progress. */
   get newcomers(): readonly PeerId[] {
     const { newest, oldest } = this;
     return newest.members.filter((id) => !oldest.members.includes(id));
   }
 
-  /** Partitions of the newest layout that this node has yet to fill. */
+  /** Partitions of the newest layout that this node still has to bootstrap. */
   get pending(): readonly number[] {
     return this.#table.pending;
   }
@@ -122,22 +124,25 @@ export class Topology {
     return this.#table.members;
   }
 
-  /** Whether this node is the only member of the ring. */
+  /** True if this node is the only member of the ring. */
   get isAlone(): boolean {
     return !this.isChanging && this.newest.members.length === 1 && this.isActive(this.selfId);
   }
 
-  /** Whether, besides, every node that was leaving has left: no other node holds anything. */
+  /**
+   * True if this node is the only member and all leaving nodes have finished, so no other node
+   * holds data.
+   */
   get isSole(): boolean {
     return this.isAlone && this.members.every(({ id }) => id === this.selfId || !this.isKnown(id));
   }
 
-  /** Whether the node is a member of an active layout and was not removed. */
+  /** True if the node is in an active layout and has not been removed. */
   isActive(id: PeerId): boolean {
     return this.layouts.some(({ members }) => members.includes(id)) && !this.isRemoved(id);
   }
 
-  /** Whether the node is a member, is leaving, or has left recently. */
+  /** True if the node is a member, is leaving or has recently left. */
   isKnown(id: PeerId): boolean {
     return this.#ids.has(id) && !this.isRemoved(id);
   }
@@ -162,18 +167,19 @@ export class Topology {
     this.#listeners.push(listener);
   }
 
-  /** Whether a member that is up may still write by a layout before this one. */
+  /** True if any live member may still be writing under a layout older than `version`. */
   isDisputed(isThere: (id: PeerId) => boolean, version = this.oldest.version): boolean {
     if (!this.#hasRetired) return false;
-    // One that left with an earlier change may not have heard of the last.
+    // Check all known nodes: a node that left in an earlier change may not know about the latest
+    // one.
     return [...this.#ids].some(
       (id) => id !== this.selfId && isThere(id) && this.trackersOf(id).oldest < version,
     );
   }
 
   /**
-   * Notes the progress of a peer. `nonce`: of its process, which never goes back to a layout. Its
-   * pings and its answers to pings take different links, so an earlier word may arrive later.
+   * Records a peer's progress. Pings and ping replies use different links and can be reordered, so
+   * a report that goes backwards is ignored unless `nonce` shows that the peer has restarted.
    */
   heard(peer: PeerId, trackers: Trackers, nonce = 0): void {
     const known = this.trackersOf(peer);
@@ -187,9 +193,9 @@ export class Topology {
   }
 
   /**
-   * Adopts a layout; writes go to it once this settles. An active or older one counts as adopted
-   * already. A node that has missed layouts may skip some. `isOnly`: the others have retired all
-   * before it, whose owners may be gone.
+   * Adopts a layout, and resolves once writes go to it. Does nothing unless it is newer than all
+   * active layouts. A node that has missed layouts may skip versions. `isOnly` means that peers
+   * have retired all earlier layouts, whose owners may be gone.
    */
   adopt(layout: Layout, members: readonly Member[], isOnly = false): Later<void> {
     if (layout.version <= this.newest.version) return undefined;
@@ -197,17 +203,18 @@ export class Topology {
       return this.#adopting.then(() => this.adopt(layout, members, isOnly));
     }
     const isNext = !isOnly && layout.version === this.newest.version + 1;
-    // With fewer owners, all that hold a write may be gone: those that stay fill themselves too.
+    // When N shrinks, all replicas of a write may be leaving, so the remaining owners must
+    // bootstrap too.
     const held = new Set(isNext && layout.n >= this.newest.n ? this.#held() : []);
     const pending = partitionsOwned(layout, this.selfId).filter((one) => !held.has(one));
     const isBefore = ({ version }: Layout): boolean => version < layout.version;
     const adopting = this.#saveFirst(
       (table) => ({
-        // If the disk failed an earlier attempt, the layout is in the table already.
+        // The layout may already be in the table if an earlier attempt failed to write it.
         layouts: isNext ? [...table.layouts.filter(isBefore), layout] : [layout],
         reading: isNext ? table.reading : layout.version,
         pending,
-        // Members may have changed their facts since the proposal was made, so the known ones win.
+        // Locally known member info wins, because it may have changed since the proposal was made.
         members: joined(members, table.members),
       }),
       ({ complete }) => {
@@ -216,7 +223,7 @@ export class Topology {
     ).then(() => {
       const { version } = layout;
       const facts = { version, members: layout.members.length, pending: pending.length };
-      this.#system.log.notice('adopted a layout of the ring', facts);
+      this.#system.log.notice('adopted a new ring layout', facts);
     });
     const over = (): void => {
       this.#adopting = undefined;
@@ -227,9 +234,9 @@ export class Topology {
   }
 
   /**
-   * Takes over the layouts of another member; settles once this node uses them. A layout that the
-   * other member has retired is retired here too, because no member reads from it any more. If
-   * this node does, its disk has gone back: it reads from the next one, and fills what it lacks.
+   * Adopts another member's layouts, and resolves once they are in use. A layout that the member
+   * has retired is retired here too, because nobody should still read from it. If this node does,
+   * its disk was rolled back: it switches reads to the next layout and fetches the missing data.
    */
   take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): Later<void> {
     const next = layouts.find(({ version }) => version > this.newest.version);
@@ -246,8 +253,8 @@ export class Topology {
   }
 
   /**
-   * This node has lost its data for the layout that is read from. Once this settles, it fills all
-   * of its partitions anew.
+   * Marks all of this node's partitions for rebuilding after it has lost their data. Resolves once
+   * that is persisted.
    */
   refill(): Later<void> {
     return this.#saveFirst(
@@ -259,24 +266,29 @@ export class Topology {
     );
   }
 
-  /** Whether this process has called `refill`. A disk that was never emptied may lack data too. */
+  /**
+   * True if this process has called `startRebuild`. A disk that was never wiped may be missing data
+   * too.
+   */
   get isEmptied(): boolean {
     return this.#isEmptied;
   }
 
-  /** Whether this node still lacks data for the layout that is read from. */
+  /** True if this node is still missing data for the layout that serves reads. */
   get isRefilling(): boolean {
     const { pending, reading } = this.#table;
     return pending.length > 0 && this.#completeBefore < reading;
   }
 
-  /** The partitions for which this node holds all writes. */
+  /** Returns the partitions for which this node has every write. */
   #held(): readonly number[] {
     const owned = this.layouts.flatMap((layout) => partitionsOwned(layout, this.selfId));
     return owned.filter((partition) => !this.pending.includes(partition));
   }
 
-  /** These partitions are filled, and their records are on the disk. */
+  /**
+   * Records that these partitions have been bootstrapped. Their records must already be durable.
+   */
   filled(partitions: readonly number[]): Later<void> {
     const { version } = this.newest;
     const isStill = (table: RingTable): boolean => table.layouts.at(-1)?.version === version;
@@ -285,11 +297,16 @@ export class Topology {
       return { ...table, pending: table.pending.filter((one) => !partitions.includes(one)) };
     }).then(() => {
       if (this.pending.length > 0) return;
-      this.#system.log.notice('holds all that it owns in the layout', { version });
+      this.#system.log.notice(
+        'finished receiving the partitions that this node owns in the layout',
+        { version },
+      );
     });
   }
 
-  /** Stores the table again: the disk accepts writes again and may have missed changes. */
+  /**
+   * Rewrites the table after storage becomes writable again, because updates may have been lost.
+   */
   saveAgain(): void {
     this.#save((table) => table);
   }
@@ -305,13 +322,13 @@ export class Topology {
     rememberRing(this.#store, membership, this.#system).listen(nothing, nothing);
   }
 
-  /** Notes the current address or name of a member. */
+  /** Stores a member's new address or name. */
   noteMember(member: Member): void {
     this.#save((table) => ({ ...table, members: joined(table.members, [member]) }));
     this.#tell();
   }
 
-  /** Forgets a member that has left or was removed, once no active layout lists it. */
+  /** Purges a departed or removed member, unless an active layout still lists it. */
   forget(id: PeerId): void {
     const isListed = this.layouts.some(({ members }) => members.includes(id));
     if (isListed || id === this.selfId) return;
@@ -334,7 +351,7 @@ export class Topology {
     if (best !== undefined && best.version > this.reading.version) {
       const { version } = best;
       this.#save((table) => ({ ...table, reading: Math.max(table.reading, version) }));
-      this.#system.log.notice('reads from the layout', { version });
+      this.#system.log.notice('switched reads to the new layout', { version });
     }
     const all = this.layouts.flatMap(({ members }) => members);
     const waitedFor = all.filter((id) => !this.isRemoved(id));
@@ -342,7 +359,7 @@ export class Topology {
     if (isRead > this.oldest.version) this.#retireBelow(isRead);
   }
 
-  /** Retires older layouts, which no member reads from. */
+  /** Retires all layouts older than `version`. No member may still be reading from them. */
   #retireBelow(version: number): void {
     const isOld = (layout: Layout): boolean => layout.version < version;
     this.#hasRetired = true;
@@ -351,10 +368,10 @@ export class Topology {
       layouts: table.layouts.filter((one) => !isOld(one)),
       reading: Math.max(table.reading, version),
     }));
-    this.#system.log.notice('retired the layouts before', { version });
+    this.#system.log.notice('retired the layouts older than this version', { version });
   }
 
-  /** Changes the table at once, also the one being stored. */
+  /** Applies a change immediately and persists it in the background. */
   #save(change: (table: RingTable) => RingTable): void {
     this.#table = change(this.#table);
     this.#ahead = change(this.#ahead);
@@ -362,8 +379,8 @@ export class Topology {
   }
 
   /**
-   * Changes the table once the change is on the disk; then calls `inForce` with the progress until
-   * now.
+   * Persists a change and then applies it. Calls `onApplied` with the progress from before the
+   * change.
    */
   #saveFirst(
     change: (table: RingTable) => RingTable,
@@ -394,7 +411,7 @@ export function isSameProgress(a: Trackers, b: Trackers): boolean {
   );
 }
 
-/** Merges two lists of members; `news` wins. */
+/** Merges two member lists. Entries in `updates` take precedence. */
 function joined(known: readonly Member[], news: readonly Member[]): readonly Member[] {
   const byId = new Map([...known, ...news].map((member) => [member.id, member]));
   return [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));

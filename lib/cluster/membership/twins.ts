@@ -1,27 +1,29 @@
 /**
- * Finds a data directory that was copied: two processes that live at once under one node id. Every
- * process draws a boot nonce and sends it in every ping and answer (`nonces.ts`).
+ * Detects a copied data directory, which shows as two concurrent processes with one node ID. Each
+ * process sends a random boot nonce in its pings and replies (`nonces.ts`).
  *
- *   A is heard, then B in an answer to a ping sent after that   A has restarted, for all one knows
- *   then A again, in an answer to a ping sent after B was heard  both live: twins
+ *   1. Nonce A is seen, then B in the reply to a later ping. This looks like a restart.
+ *   2. A is seen again, in the reply to a ping sent after B was seen. Both are running.
  *
- * A lived before B's answer was asked for and after it was heard. So no process of a node that runs
- * one after the other is ever taken for a twin, however late its answers come. An answer to a ping
- * sent before the present nonce was first heard says nothing.
+ * A was then alive both before and after B, so consecutive processes are never mistaken for clones,
+ * however late their replies arrive. A reply to a ping sent before the current nonce was first seen
+ * is ignored.
  */
 import type { PeerId } from '../transport/transport.ts';
 
 interface Known {
   current: number;
-  /** When this nonce was first heard after the one before. */
+  /** When the peer's nonce last changed to `current`. */
   sinceMs: number;
   /** Earlier nonces, oldest first. */
   readonly before: number[];
-  /** The pairs that were reported already. */
+  /** Pairs of clones that have already been reported. */
   readonly pairs: (readonly [number, number])[];
 }
 
-/** How many nonces are remembered; more copies than that show as fewer. */
+/**
+ * Maximum number of earlier nonces kept per peer. With more clones than this, some go undetected.
+ */
 const rememberedMax = 8;
 const pairsMax = 8;
 
@@ -29,9 +31,9 @@ export class Twins {
   readonly #peers = new Map<PeerId, Known>();
 
   /**
-   * Takes the nonce of a peer. `sentAtMs`: when this node sent the ping that the peer answers; for
-   * a ping of the peer itself, a moment at which it was certainly not sent yet. Returns the nonces
-   * of two processes that live at once, in their order, once for each pair.
+   * Records a peer's boot nonce. `sentAtMs` is a lower bound on when the peer sent it: for a reply,
+   * the time this node sent the ping. Returns the nonces of two concurrent processes, older first,
+   * the first time that pair is detected.
    */
   heard(
     peer: PeerId,

@@ -1,29 +1,32 @@
 /**
- * What a client can subscribe to. Names are bytes; the three kinds share none: a message that is
- * published to a channel never reaches a shard channel of the same name.
+ * Subscription kinds and per-client subscription state. Names are binary, and each kind has its own
+ * namespace: a message published to a channel never reaches a shard channel of the same name.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 
-/** SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE. */
+/** The kinds created by SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. */
 export const clientKinds = ['channel', 'pattern', 'shard'] as const;
 export type ClientKind = (typeof clientKinds)[number];
 
 /**
- * In the order of their codes between nodes: append only. `changes` carries the keys that change to
- * nodes whose clients keep what they have read; the names of `events` are the classes of keyspace
- * events that a node wants to be told.
+ * The indexes are part of the wire format: append only. `changes` carries key invalidations to
+ * nodes whose clients use client-side caching. The name of an `events` topic lists the keyspace
+ * event classes that a node wants to receive.
  */
 export const channelKinds = [...clientKinds, 'changes', 'events'] as const;
 export type ChannelKind = (typeof channelKinds)[number];
 
-/** The one name of the kind `changes`. Its messages are a 0 and a key, or `allChanged`. */
+/**
+ * The only topic of kind `changes`. Each message is a 0 byte followed by a key, or
+ * `invalidateAllMessage`.
+ */
 export const changesTopic = Buffer.from('changes');
 export const allChanged = Buffer.of(1);
 
-/** What PUBLISH and SPUBLISH can name. */
+/** The kinds that a message can be published to: all except patterns. */
 export type TargetKind = Exclude<ChannelKind, 'pattern'>;
 
-/** One map for each kind, by the names as `mapKey` writes them. */
+/** One map per channel kind, keyed by `mapKey(name)`. */
 export type ByKind<T> = { readonly [kind in ChannelKind]: Map<string, T> };
 
 export function byKind<T>(): ByKind<T> {
@@ -43,10 +46,10 @@ export class ClientSubscriptions {
     pattern: new Set<string>(),
     shard: new Set<string>(),
   };
-  /** Commands that subscribe and are not answered yet. */
+  /** Number of subscribe commands that are awaiting their reply. */
   #openCount = 0;
 
-  /** Whether a subscription holds that the client has not been told of. */
+  /** True if a subscription is active but has not yet been confirmed to the client. */
   get isOpening(): boolean {
     return this.#openCount > 0;
   }

@@ -1,10 +1,10 @@
 /**
- * Message kinds of publish and subscribe. Part of the wire format: append only. Other folders have
- * the kinds below 60.
+ * Pub/sub message types. The numbers are part of the wire format: append only. Types below 60
+ * belong to other modules.
  */
 export const pubsubKinds = {
-  /** So many of my clients want these channels. */
+  /** Reports the sender's subscriber count for each listed channel. */
   subscriptions: 60,
-  /** Push these messages to your subscribers. */
+  /** Delivers published messages to the receiver's subscribers. */
   publish: 61,
 } as const;

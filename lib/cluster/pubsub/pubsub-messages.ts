@@ -1,20 +1,20 @@
 /**
- * What members say to each other of channels. Both messages begin with their place in the order of
- * their sender, so that one that was overtaken, on another link, is dropped:
+ * Wire format of pub/sub between nodes. Both messages start with the sender's process ID and a
+ * sequence number, so that a message overtaken on another link can be dropped:
  *
  *   u48 process | varint number
  *
- *   subscriptions   u8 begins (1: forget what you knew of me) | entries
- *                   an entry: u8 1 | u8 kind | varint clients | name
+ *   subscriptions   u8 reset (1: discard the sender's earlier subscriptions) | entries
+ *                   entry: u8 1 | u8 kind | varint clients | name
  *   publish         entries: u8 1 | u8 kind | channel | message
  *
- * A 0 ends the entries. Names and messages have their length before them.
+ * A 0 byte ends the entries. Names and messages are length-prefixed.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { type ChannelKind, channelKinds, type TargetKind } from './channels.ts';
 
-/** Where a message stands among those that one process has sent. */
+/** A message's position among all messages sent by one process. */
 export interface Place {
   readonly process: number;
   readonly number: number;
@@ -42,7 +42,7 @@ export function encodeSubscriptions({ place, begins, wanted }: Subscriptions): B
   return writer.byte(0).done();
 }
 
-/** Throws a CodecError. Names are views of `body`. */
+/** Throws a `CodecError` on malformed input. The returned names are views of `body`. */
 export function decodeSubscriptions(body: Buffer): Subscriptions {
   const reader = new ByteReader('subscriptions', body);
   const place = readPlace(reader);
@@ -57,7 +57,10 @@ export function decodeSubscriptions(body: Buffer): Subscriptions {
   return { place, begins, wanted };
 }
 
-/** Messages are written as they are published; the sender ends with `endMessages`. */
+/**
+ * Starts a peer message. Add published messages with `appendPublished` and finish with
+ * `finishPublishBatch`.
+ */
 export function beginMessage({ process, number }: Place): ByteWriter {
   return new ByteWriter(usualBytes).u48(process).varint(number);
 }
@@ -75,12 +78,15 @@ export function endMessages(writer: ByteWriter): Buffer {
   return writer.byte(0).done();
 }
 
-/** Throws a CodecError, before anything is handed on. What is handed on are views of `body`. */
+/**
+ * Decodes the whole batch, so malformed input throws a `CodecError` before anything is delivered.
+ * The results are views of `body`.
+ */
 export function decodeMessages(body: Buffer): {
   readonly place: Place;
   readonly messages: readonly (readonly [TargetKind, channel: Buffer, message: Buffer])[];
 } {
-  const reader = new ByteReader('published messages', body);
+  const reader = new ByteReader('a publish batch', body);
   const place = readPlace(reader);
   const messages: (readonly [TargetKind, Buffer, Buffer])[] = [];
   while (reader.byte() === 1) {

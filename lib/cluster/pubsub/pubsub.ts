@@ -1,23 +1,26 @@
 /**
- * Publish and subscribe. A client subscribes at any node; a message reaches every subscriber of
- * every member that is up, once, in the order of its publisher. Members tell each other what their
- * clients want, so a message goes only to nodes with subscribers.
+ * Ring-wide pub/sub. A client may subscribe on any node. A message reaches each subscriber on every
+ * live member once, in publisher order. Members share their subscriptions, so a message is sent
+ * only to nodes that have subscribers.
  *
- * At most once, as in Redis: what a broken link or a dead node takes with it is not sent again.
+ * Delivery is at most once, as in Redis: messages lost to a broken link or a crash are not resent.
  */
 import { after, isLater, type Later } from '../../base/later.ts';
 import type { ChannelKind, TargetKind } from './channels.ts';
 import { deliver, type Subscriber, type Topic, Topics } from './topics.ts';
 
-/** The way to the other members; a node alone needs none. */
+/** Connects pub/sub to the other members. A single node uses a no-op implementation. */
 export interface Peers {
-  /** Settles when all members that are up know how many clients here want these topics. */
+  /**
+   * Announces this node's subscriber counts for the topics. Resolves once all live members have
+   * them.
+   */
   tell(topics: readonly Topic[]): Later<void>;
-  /** Whether messages reach the member now. */
+  /** True if the member is currently connected. */
   reaches(member: string): boolean;
-  /** Settles when the members have pushed, or lost, everything that was sent so far. */
+  /** Resolves once every message sent so far has been delivered or has failed. */
   settled(): Later<void>;
-  /** `channel` and `message` are borrowed for the turn. */
+  /** Sends a message to a member. `channel` and `message` are valid only during this tick. */
   send(member: string, kind: TargetKind, channel: Buffer, message: Buffer): void;
 }
 
@@ -28,19 +31,23 @@ const noPeers: Peers = {
   settled: () => undefined,
 };
 
-/** One for each process: subscriptions outlive the node when it begins again in another ring. */
+/**
+ * There is one instance per process, so subscriptions survive when the node restarts to join
+ * another ring.
+ */
 export class PubSub {
   readonly topics: Topics = new Topics();
   #peers = noPeers;
 
-  /** From now on these are the other members. */
+  /** Attaches pub/sub to the members of a ring. */
   join(peers: Peers): void {
     this.#peers = peers;
   }
 
   /**
-   * Settles once every publisher's next message arrives; what is published here arrives from now
-   * on. `isGone`: the client left meanwhile. `names` are owned, and new to the subscriber.
+   * Subscribes a client. Local messages are delivered immediately, and the result resolves once
+   * messages from all nodes will be. `isClosed` reports whether the client has disconnected
+   * meanwhile. `names` must be owned buffers that the client is not yet subscribed to.
    */
   subscribe(
     kind: ChannelKind,
@@ -57,13 +64,13 @@ export class PubSub {
     });
   }
 
-  /** Effective at once: nothing is pushed any more. */
+  /** Takes effect immediately: no further messages are pushed to the subscriber. */
   unsubscribe(kind: ChannelKind, names: readonly Buffer[], subscriber: Subscriber): void {
     for (const name of names) this.topics.remove(kind, name, subscriber);
     this.#unwant(kind, names);
   }
 
-  /** What this node wants of the others, in place of what it wanted before; empty: nothing. */
+  /** Replaces this node's own subscription of the given kind. An empty name cancels it. */
   want(kind: ChannelKind, name: Buffer): void {
     const before = [...this.topics.of(kind)].filter(({ wantedCount }) => wantedCount > 0);
     const changed = before.map((topic) => this.topics.want(kind, topic.name, -1));
@@ -71,7 +78,10 @@ export class PubSub {
     void this.#peers.tell(changed);
   }
 
-  /** The number of receivers. `channel` and `message` are borrowed for the turn. */
+  /**
+   * Publishes a message and returns the number of receivers. `channel` and `message` may be
+   * borrowed.
+   */
   publish(kind: TargetKind, channel: Buffer, message: Buffer): number {
     const topics = this.topics.matching(kind, channel);
     if (topics.length === 0) return 0;
@@ -80,7 +90,7 @@ export class PubSub {
     return this.#receivers(topics);
   }
 
-  /** For the subscribers of other members alone. */
+  /** Publishes only to subscribers on other members. */
   sendElsewhere(kind: TargetKind, channel: Buffer, message: Buffer): void {
     if (this.topics.has(kind)) {
       this.#sendTo(this.topics.matching(kind, channel), kind, channel, message);
@@ -98,26 +108,26 @@ export class PubSub {
   }
 
   /**
-   * Settles when every subscriber has been sent what was published so far. Before and after a
-   * client's work goes on at another node, this keeps its messages in order.
+   * Resolves once everything published so far has been sent to its subscribers. Waiting for this
+   * before and after forwarding a client's command keeps that client's messages in order.
    */
   settled(): Later<void> {
     return this.#peers.settled();
   }
 
-  /** What `publish` would answer now. */
+  /** Returns the receiver count that `publish` would return now. */
   receivers(kind: TargetKind, channel: Buffer): number {
     return this.#receivers(this.topics.matching(kind, channel));
   }
 
-  /** Clients that are subscribed to exactly this name; `here`: those of this node alone. */
+  /** Counts the clients subscribed to exactly this name, on the whole ring or only on this node. */
   subscribersOf(kind: ChannelKind, name: Buffer, here: boolean): number {
     const topic = this.topics.get(kind, name);
     if (topic === undefined) return 0;
     return here ? topic.subscribers.size : this.#receivers([topic]);
   }
 
-  /** Names that have subscribers. */
+  /** Returns the channel or pattern names that have subscribers. */
   names(kind: ChannelKind, here: boolean): readonly Buffer[] {
     return [...this.topics.of(kind)]
       .filter((topic) => (here ? topic.subscribers.size : this.#receivers([topic])) > 0)

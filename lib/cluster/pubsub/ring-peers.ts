@@ -1,11 +1,11 @@
 /**
- * The other members as publish and subscribe needs them: tells each what clients here want, learns
- * the same of it, and carries messages. What is published in one turn goes to a member in one
- * message, which is not repeated if it fails.
+ * Carries pub/sub between ring members: exchanges subscriptions and forwards published messages.
+ * All messages for a member in one tick are sent as one batch, which is not retried.
  *
- * Clients that keep what they have read must miss no change, so they are told that all keys have
- * changed wherever news may have been lost: by their own node when its link to a member breaks and
- * when that member knows of them again, and by the member after a failure of its link or a message.
+ * Client-side caches must never miss an invalidation, so they are flushed completely whenever one
+ * may have been lost. The client's own node does this when its link to a member breaks, and again
+ * once that member has its subscriptions. The member does it after its own link or a batch has
+ * failed.
  */
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -29,17 +29,17 @@ import { SubscriptionFeed } from './subscription-feed.ts';
 import { deliver, type Topic } from './topics.ts';
 
 export interface RingMembers {
-  /** The others. */
+  /** Returns the IDs of the other members. */
   ids(): Iterable<PeerId>;
   isMember(id: PeerId): boolean;
-  /** Whether a subscription waits until the member knows of it. */
+  /** True if the member is up, in which case a new subscription waits for its acknowledgement. */
   isUp(id: PeerId): boolean;
 }
 
 const timeoutMs = 2000;
-/** After a message has failed, the member is told so this much later. */
+/** Delay between a failed batch and the cache invalidation that compensates for it. */
 const lossToldMs = 200;
-/** A bundle of messages this large leaves before the turn is over. */
+/** A batch larger than this is sent without waiting for the end of the tick. */
 const bundleBytesMax = 64 * 1024;
 
 const done = Buffer.alloc(0);
@@ -50,13 +50,13 @@ export class RingPeers implements Peers {
   readonly #pubsub: PubSub;
   readonly #members: RingMembers;
   readonly #feeds = new Map<PeerId, SubscriptionFeed>();
-  /** Messages of this turn, by their member. */
+  /** The batch being built for each member in this tick. */
   readonly #bundles = new Map<PeerId, ByteWriter>();
-  /** Bundles that are not answered yet. */
+  /** Batches that are awaiting acknowledgement. */
   readonly #sent = new Set<Deferred<Buffer>>();
-  /** Members that will be told of a message that has failed. */
+  /** Members for which a full cache invalidation is scheduled after a failed batch. */
   readonly #missing = new Set<PeerId>();
-  /** The latest message of each kind, by its sender. */
+  /** The latest sequence number received, by message type and sender. */
   readonly #heard = new Map<string, Place>();
   readonly #process: number;
   #number = 0;
@@ -88,17 +88,23 @@ export class RingPeers implements Peers {
     this.#pubsub.join(this);
   }
 
-  /** No subscription waits for the member any longer. */
+  /** Stops pending subscriptions from waiting for a member that is down. */
   peerDown(peer: PeerId): void {
     this.#feeds.get(peer)?.release();
   }
 
-  /** A node that joins refuses until it is a member, and may run scripts a moment later. */
+  /**
+   * Retries rejected feeds immediately. A joining node rejects them until it is a member, and may
+   * run scripts that publish right afterwards.
+   */
   ringChanged(): void {
     for (const feed of this.#feeds.values()) feed.retry();
   }
 
-  /** Forgets former members and their channels. A node with a link may be about to join. */
+  /**
+   * Drops former members and their subscriptions. Connected nodes are kept, because they may be
+   * about to join.
+   */
   forgetRemoved(): void {
     for (const [peer, feed] of this.#feeds) {
       if (this.#members.isMember(peer) || this.reaches(peer)) continue;
@@ -166,13 +172,17 @@ export class RingPeers implements Peers {
     return this.#pubsub.topics.get('changes', changesTopic)?.elsewhere.has(member) === true;
   }
 
-  /** The member may have missed changes that were made here. */
+  /**
+   * Flushes the client-side caches on a member that may have missed invalidations from this node.
+   */
   #voidCachesAt(member: PeerId): void {
     if (!this.#hasCaches(member) || !this.reaches(member)) return;
     this.send(member, 'changes', changesTopic, allChanged);
   }
 
-  /** Changes that this peer has made may not have been told here. */
+  /**
+   * Flushes the caches of this node's clients, which may have missed invalidations from the peer.
+   */
   #voidCachesHere(peer: PeerId): void {
     if (!this.#members.isMember(peer)) return;
     const topics = this.#pubsub.topics.matching('changes', changesTopic);
@@ -229,7 +239,7 @@ export class RingPeers implements Peers {
     if (!this.#members.isMember(from)) throw new RedisError(noMember);
   }
 
-  /** A later message of the same process has been here. */
+  /** True if the same or a later message from that process has already been received. */
   #isLate(line: string, place: Place): boolean {
     const latest = this.#heard.get(line);
     if (latest?.process === place.process && latest.number >= place.number) return true;

@@ -1,8 +1,8 @@
 /**
- * Tells one member how many clients here want which channels, and keeps telling what changes. One
- * message is under way at a time; changes that come meanwhile go together in the next.
+ * Streams this node's subscriber counts to one member. Only one message is in flight at a time, and
+ * changes made meanwhile are batched into the next.
  *
- * After a failure the member may know anything, so it is told everything anew.
+ * After a failure the member's state is unknown, so all subscriptions are resent.
  */
 import { Deferred, type Later } from '../../base/later.ts';
 import type { Timer, Timers } from '../../base/runtime/ports.ts';
@@ -12,31 +12,30 @@ import type { Topic } from './topics.ts';
 
 export interface FeedOptions {
   readonly timers: Timers;
-  /** Every topic that clients of this node want. */
+  /** Returns every topic that has subscribers on this node. */
   topics(): Iterable<Topic>;
-  /** The member has been told everything anew. */
+  /** Called when the member has received a full resync. */
   onKnown(): void;
-  /** Settles when the member has taken it. */
+  /** Sends an update. Resolves when the member acknowledges it. */
   send(begins: boolean, wanted: readonly Wanted[]): Deferred<unknown>;
 }
 
-/** Topics of one message. */
 const topicsPerMessage = 1000;
 const retryMs = 200;
 
 export class SubscriptionFeed {
   readonly #options: FeedOptions;
-  /** The topics to be told, in the order in which they changed. */
+  /** Topics waiting to be sent, in the order in which they changed. */
   readonly #changed = new Set<Topic>();
-  /** For the changes so far. */
+  /** Callers waiting for changes that have not been sent yet. */
   #waiting: Deferred<void>[] = [];
-  /** For the changes of the message under way. */
+  /** Callers waiting for the message that is in flight. */
   #answering: Deferred<void>[] = [];
   #state: 'lost' | 'idle' | 'sending' | 'resting' = 'lost';
   #begins = true;
-  /** Topics of the last `begin` that the member has not taken yet. */
+  /** Number of topics in the current resync that the member has not acknowledged. */
   #untold = 0;
-  /** Counts links and retries: what an earlier one answers says nothing. */
+  /** Incremented on each resync or disconnect, so that stale replies are ignored. */
   #round = 0;
   #retry: Timer | undefined;
 
@@ -44,7 +43,9 @@ export class SubscriptionFeed {
     this.#options = options;
   }
 
-  /** There is a link to the member, perhaps to another process of it. */
+  /**
+   * Resends all subscriptions. Call it when a link comes up, because the member may have restarted.
+   */
   begin(): void {
     this.#retry?.cancel();
     this.#changed.clear();
@@ -56,17 +57,17 @@ export class SubscriptionFeed {
     this.#send();
   }
 
-  /** A member that has refused may take it by now. */
+  /** Retries a failed update now instead of waiting for the timer. */
   retry(): void {
     if (this.#state === 'resting') this.begin();
   }
 
-  /** The member is not waited for: its link is gone, or it is down. */
+  /** Resolves all waiters, because the member is disconnected or down. */
   release(): void {
     for (const told of [...this.#answering.splice(0), ...this.#waiting.splice(0)]) told.settle();
   }
 
-  /** The link is gone: nothing is told until `begin`. */
+  /** Suspends the feed until the next `resync`, because the link is gone. */
   lose(): void {
     this.#retry?.cancel();
     this.#state = 'lost';
@@ -74,7 +75,7 @@ export class SubscriptionFeed {
     this.release();
   }
 
-  /** Settles when the member knows of these. */
+  /** Queues the topics for sending. Resolves when the member has acknowledged them. */
   tell(topics: readonly Topic[]): Later<void> {
     if (this.#state === 'lost' || topics.length === 0) return undefined;
     for (const topic of topics) this.#changed.add(topic);
@@ -116,7 +117,10 @@ export class SubscriptionFeed {
     this.#send();
   }
 
-  /** A member that refuses is of an earlier version or does not serve: no PUBLISH comes from it. */
+  /**
+   * Schedules a resync. A member that rejects the update is an older version or is not serving, so
+   * it publishes nothing and need not be waited for.
+   */
   #failed(error: unknown): void {
     this.#waiting.unshift(...this.#answering.splice(0));
     if (error instanceof PeerError && error.code === 'refused') this.release();

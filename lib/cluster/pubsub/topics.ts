@@ -1,9 +1,9 @@
 /**
- * The subscribers of each channel: the clients of this node themselves, and how many clients each
- * other member has. So PUBLISH knows its receivers, and which members need the message, without
- * asking.
+ * The subscription table. For each topic it holds the local subscribers and every other member's
+ * subscriber count, so PUBLISH can count its receivers and pick its target members without a round
+ * trip.
  *
- * A message is made once and pushed to all subscribers of a topic.
+ * Each message is encoded once and shared by all subscribers of a topic.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { globMatches } from '../../base/glob.ts';
@@ -17,7 +17,7 @@ import {
   type TargetKind,
 } from './channels.ts';
 
-/** A connection that takes what it did not ask for. */
+/** A client connection that accepts push messages. */
 export interface Subscriber {
   push(message: Reply): void;
 }
@@ -26,19 +26,22 @@ export interface Subscriber {
 export interface Topic {
   readonly kind: ChannelKind;
   readonly name: Buffer;
-  /** Clients of this node that have asked for it, as other members are told. */
+  /** The number of local subscribers that is announced to other members. */
   wantedCount: number;
   readonly subscribers: Set<Subscriber>;
-  /** Subscribers that other members may not know of yet: what those send now may be older. */
+  /**
+   * Subscribers that other members may not know about yet. They skip remote messages, which may
+   * predate the subscription.
+   */
   opening: Set<Subscriber> | undefined;
-  /** Members whose clients have asked for it, and how many. */
+  /** Subscriber counts on other members. */
   elsewhere: ReadonlyMap<PeerId, number>;
 }
 
-/** Shared, because most channels are wanted at one node. */
+/** A shared empty map, because most channels have subscribers on only one node. */
 const nowhere: ReadonlyMap<PeerId, number> = new Map();
 
-/** As bytes, which are written faster than text. */
+/** Stored as buffers, which are faster to write than strings. */
 const messageNames = {
   channel: Buffer.from('message'),
   pattern: Buffer.from('pmessage'),
@@ -49,12 +52,12 @@ export class Topics {
   readonly #topics = byKind<Topic>();
   readonly #subscribedCounts = new Map<ChannelKind, number>();
 
-  /** How many have subscribers at this node. */
+  /** Returns the number of topics of this kind that have local subscribers. */
   subscribedCount(kind: ChannelKind): number {
     return this.#subscribedCounts.get(kind) ?? 0;
   }
 
-  /** The topic with `change` more clients of this node that want it. */
+  /** Adds `change` to the topic's announced subscriber count and returns the topic. */
   want(kind: ChannelKind, name: Buffer, change: 1 | -1): Topic {
     const topic = this.#open(kind, name);
     topic.wantedCount += change;
@@ -62,7 +65,10 @@ export class Topics {
     return topic;
   }
 
-  /** `isOpening`: until it is confirmed, the subscriber gets only what is published here. */
+  /**
+   * Adds a subscriber. If `isUnconfirmed`, it receives only local messages until `confirm` is
+   * called.
+   */
   add(kind: ChannelKind, name: Buffer, subscriber: Subscriber, isOpening: boolean): void {
     const topic = this.#open(kind, name);
     if (topic.subscribers.size === 0) this.#countSubscribed(kind, 1);
@@ -85,7 +91,7 @@ export class Topics {
     this.#subscribedCounts.set(kind, this.subscribedCount(kind) + change);
   }
 
-  /** Notes how many clients of another member want it. */
+  /** Records another member's subscriber count for a topic. */
   setElsewhere(member: PeerId, kind: ChannelKind, name: Buffer, count: number): void {
     const topic = this.#open(kind, name);
     this.#setElsewhere(topic, member, count);
@@ -113,7 +119,10 @@ export class Topics {
     return this.#topics[kind].get(mapKey(name));
   }
 
-  /** The topics that a message to this channel is for: the channel, and patterns that match it. */
+  /**
+   * Returns the topics that receive a message to this channel: the channel itself and all matching
+   * patterns.
+   */
   matching(kind: TargetKind, channel: Buffer): readonly Topic[] {
     const topic = this.get(kind, channel);
     const found = topic === undefined ? [] : [topic];
@@ -153,7 +162,7 @@ export class Topics {
   }
 }
 
-/** Pushes a message to the subscribers here. `channel` and `message` are borrowed. */
+/** Pushes a message to local subscribers. `channel` and `message` may be borrowed. */
 export function deliver(
   topics: readonly Topic[],
   channel: Buffer,

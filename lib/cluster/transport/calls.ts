@@ -1,13 +1,13 @@
 /**
- * The calls of one link that wait for their answers, each with its deadline. An answer settles its
- * call in the turn in which it arrives; an answer to a call that has ended is dropped.
+ * The calls on one link that are awaiting a reply, each with its deadline. A reply resolves its
+ * call synchronously. A reply to a call that has already ended is dropped.
  */
 import { type Chained, Chains } from '../../base/chains.ts';
 import { Deferred } from '../../base/later.ts';
 import { PeerError } from './transport.ts';
 
 class Call implements Chained<Call> {
-  /** The id of the call; the table finds calls by it. */
+  /** The request ID, which also serves as the hash table key. */
   readonly hash32: number;
   readonly deadlineAtMs: number;
   readonly answer = new Deferred<Buffer>();
@@ -19,7 +19,7 @@ class Call implements Chained<Call> {
   }
 }
 
-/** Ids stay below this, because V8 stores small integers without an object. */
+/** IDs wrap around at this value, so that V8 can keep them as unboxed small integers. */
 const idMax = 2 ** 30;
 
 export class Calls {
@@ -30,7 +30,7 @@ export class Calls {
     return this.#unanswered.size;
   }
 
-  /** The id of the latest call. */
+  /** The request ID of the most recently added call. */
   get lastId(): number {
     return this.#lastId;
   }
@@ -50,7 +50,7 @@ export class Calls {
     this.#take(id)?.fail(new PeerError('refused', text));
   }
 
-  /** Times out the calls that are due. Returns the earliest deadline of the others. */
+  /** Times out the overdue calls and returns the earliest remaining deadline. */
   expire(nowMs: number): number {
     let earliestAtMs = Number.POSITIVE_INFINITY;
     const due: Call[] = [];
@@ -70,7 +70,7 @@ export class Calls {
     for (const call of this.#inOrder(this.#unanswered.clear())) call.answer.fail(lost);
   }
 
-  /** Sorts calls by the order in which they were made. */
+  /** Sorts calls oldest first, allowing for ID wraparound. */
   #inOrder(calls: Call[]): Call[] {
     const ageOf = ({ hash32 }: Call): number => (this.#lastId - hash32 + idMax) % idMax;
     return calls.sort((a, b) => ageOf(b) - ageOf(a));

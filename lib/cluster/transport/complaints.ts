@@ -1,7 +1,7 @@
 /**
- * Log lines that other machines can cause. The same complaint about the same host is logged once in
- * ten minutes, or again after the host was well in between. So a host that keeps connecting cannot
- * fill the log, and an operator who fixes something sees each change.
+ * Rate-limits log messages that remote hosts can trigger. Each message is logged at most once per
+ * host in ten minutes, unless the host connects successfully in between. A host that keeps
+ * reconnecting therefore cannot flood the log, but an operator still sees every change.
  */
 import type { System } from '../../base/runtime/ports.ts';
 import { complaintPeriodMs, complaintsMax } from './limits.ts';
@@ -10,7 +10,7 @@ export type ComplaintLevel = 'verbose' | 'warning';
 
 export class Complaints {
   readonly #system: System;
-  /** Host -> reason -> when it was logged. */
+  /** When each message was last logged, by host. */
   readonly #loggedAtMs = new Map<string, Map<string, number>>();
 
   constructor(system: System) {
@@ -26,14 +26,16 @@ export class Complaints {
     this.#system.log[level](reason, { host, ...fields });
   }
 
-  /** The host is well: the next complaint about it is logged again. */
+  /**
+   * Resets a host after a successful connection, so that its next problem is logged immediately.
+   */
   clear(host: string): void {
     this.#loggedAtMs.delete(host);
   }
 
   /**
-   * Undefined if there are complaints about too many hosts: nothing is logged until some are
-   * forgotten.
+   * Returns the host's log history. Returns undefined if too many hosts are tracked, which
+   * suppresses logging until some expire.
    */
   #reasonsOf(host: string, nowMs: number): Map<string, number> | undefined {
     const known = this.#loggedAtMs.get(host);

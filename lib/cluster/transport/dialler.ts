@@ -1,9 +1,9 @@
 /**
- * Dials one address for ever, and makes calls over the link to the node that answers there.
+ * Maintains the outbound link to one address, reconnecting indefinitely, and sends calls over it.
  *
  *   dialling -> ready -> waiting -> dialling ...      after `end`: ended
- *   ready -> dialling       a link that has held breaks: calls wait for the new one
- *   ready -> resting        another address leads to the same peer; `start` dials again
+ *   ready -> dialling       a stable link broke; calls are queued for the new one
+ *   ready -> resting        another address reaches the same peer; `start` dials again
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { Deferred } from '../../base/later.ts';
@@ -28,16 +28,16 @@ export interface DiallerPorts {
   readonly world: LinkWorld;
   readonly sockets: Sockets;
   handshake(): Handshake;
-  /** The link is ready. */
+  /** Called when the link has completed its handshake. */
   onReady(dialler: Dialler): void;
-  /** The link is lost; its calls fail after this. */
+  /** Called when the link is lost, before its pending calls are failed. */
   onLost(dialler: Dialler): void;
-  /** The link was lost, and could not be had again at once. */
+  /** Called when the immediate attempt to replace a lost link has failed. */
   onUnreachable(dialler: Dialler): void;
   onHeard(peer: PeerId): void;
 }
 
-/** Request ids of calls begin at 1. */
+/** Cannot collide with a call, because request IDs start at 1. */
 const pingId = 0;
 
 export class Dialler implements LinkOwner {
@@ -48,12 +48,12 @@ export class Dialler implements LinkOwner {
   #state: 'resting' | 'dialling' | 'ready' | 'waiting' | 'ended' = 'resting';
   #link: PeerLink | undefined;
   #peerId: PeerId = '';
-  /** From one dialling to the next. */
+  /** Current delay between connection attempts. */
   #backoffMs = backoffMsMin;
   #dialledAtMs = 0;
   #readyAtMs = 0;
   #redial: Timer | undefined;
-  /** Set while the link was just lost and is dialled again. */
+  /** Calls queued during an immediate reconnect. Undefined at all other times. */
   #unsent: UnsentCalls | undefined;
   #patience: Timer | undefined;
   #isPinged = false;
@@ -64,12 +64,12 @@ export class Dialler implements LinkOwner {
     this.dialled = addressText(address);
   }
 
-  /** The peer that answered at this address last. */
+  /** The peer most recently reached at this address. */
   get peerId(): PeerId {
     return this.#peerId;
   }
 
-  /** The link was just lost, and calls wait for a new one. */
+  /** True during an immediate reconnect, while calls are queued for the new link. */
   get isRedialling(): boolean {
     return this.#unsent !== undefined;
   }
@@ -82,19 +82,19 @@ export class Dialler implements LinkOwner {
     if (this.#state === 'resting') this.#dial();
   }
 
-  /** The peer is there again: it is dialled now. */
+  /** Skips the remaining backoff, because the peer is known to be up again. */
   hurry(): void {
     if (this.#state !== 'waiting') return;
     this.#redial?.cancel();
     this.#dial();
   }
 
-  /** Another address leads to the same peer: this link is given up until `start`. */
+  /** Closes this link until `start` is called, because another address reaches the same peer. */
   rest(): void {
     this.#leave('resting');
   }
 
-  /** Ends the link and stops dialling, for good. */
+  /** Closes the link and stops dialling permanently. */
   end(): void {
     this.#leave('ended');
   }
@@ -108,25 +108,28 @@ export class Dialler implements LinkOwner {
       return failed('overloaded');
     }
     if (body.length + frameHeaderBytes > this.#ports.world.frameBytesMax) {
-      return failed('overloaded', 'the request is longer than a frame may be');
+      return failed('overloaded', 'the request exceeds the maximum frame size');
     }
     const answer = this.#calls.add(deadlineAtMs);
     link.send(kind, this.#calls.lastId, link.token, body);
     return answer;
   }
 
-  /** Times out the calls that are due; returns the earliest deadline that is left. */
+  /** Times out the overdue calls and returns the earliest remaining deadline. */
   expire(nowMs: number): number {
     const unsentAtMs = this.#unsent?.expire(nowMs) ?? Number.POSITIVE_INFINITY;
     return Math.min(this.#calls.expire(nowMs), unsentAtMs);
   }
 
-  /** Called every `pulseMs`: pings a silent peer, and ends the link if it stays silent. */
+  /**
+   * Called every `keepaliveIntervalMs`. Pings an idle peer, and closes the link if it does not
+   * respond.
+   */
   pulse(nowMs: number): void {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') return;
     link.pulse(nowMs);
-    if (link.silentMs >= this.#ports.world.silenceMs) link.end('the peer is silent');
+    if (link.silentMs >= this.#ports.world.silenceMs) link.end('the peer is not responding');
     else if (link.silentMs < pingAfterMs) this.#isPinged = false;
     else if (!this.#isPinged) {
       this.#isPinged = true;
@@ -136,7 +139,7 @@ export class Dialler implements LinkOwner {
 
   onReady(): void {
     const peerId = this.#link?.peerId ?? '';
-    // Another node may have come to this address.
+    // A different node may now be listening at this address.
     if (peerId !== this.#peerId) this.#giveUpRedial();
     const unsent = this.#endRedial();
     this.#state = 'ready';
@@ -158,14 +161,16 @@ export class Dialler implements LinkOwner {
     link.token = token;
     if (kind === answerKinds.ok) this.#calls.settle(requestId, body);
     else if (kind === answerKinds.refused) this.#calls.refuse(requestId, body.toString());
-    else link.abort(`kind ${kind} is no answer`);
+    else link.abort(`frame type ${kind} is not a reply`);
   }
 
   onClosed(reason: string): void {
     const { system, complaints } = this.#ports.world;
     const wasReady = this.#state === 'ready';
     const nowMs = system.clock.monotonicMs();
-    complaints.complain('verbose', this.dialled, 'there is no link to a peer', { reason });
+    complaints.complain('verbose', this.dialled, 'the connection to a peer failed or was closed', {
+      reason,
+    });
     this.#link = undefined;
     this.#state = 'waiting';
     if (wasReady && nowMs - this.#readyAtMs >= redialMs) {
@@ -180,7 +185,7 @@ export class Dialler implements LinkOwner {
     if (wasReady) this.#lose();
   }
 
-  /** The link was lost; the peer may be there as before. */
+  /** Reconnects immediately, because a broken link does not mean that the peer is down. */
   #dialAgain(): void {
     this.#unsent = new UnsentCalls();
     const { timers } = this.#ports.world.system;

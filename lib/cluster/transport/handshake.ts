@@ -1,6 +1,6 @@
 /**
- * The handshake: two nodes prove themselves to each other before any frame is handled. Pure: it
- * takes bytes and returns the next step.
+ * Mutual authentication of two nodes, completed before any frame is handled. This is a pure state
+ * machine: it takes bytes and returns the next step.
  *
  *   dialler   hello      magic (4) | version u8 | nonce (16) | node id (20) | u8 n | name (n)
  *   acceptor  challenge  magic (4) | version u8 | 0 | nonce (16) | node id (20) | proof (32)
@@ -9,11 +9,10 @@
  *
  *   proof = HMAC-SHA256(secret, role | version | both nonces | both ids | name)
  *
- * The name is the cluster's; the dialler's values come before the acceptor's. Both nonces make a
- * proof worthless in any other session, the role makes it worthless when it is sent back to its
- * maker. In place of the 0, a code of `refusals` says why there will be no link; an unproven node
- * learns nothing else. Each side waits for the other's message, so a side that sends more than one
- * message is no peer.
+ * `name` is the cluster name, and the dialler's values precede the acceptor's. The nonces prevent
+ * replay and the role prevents reflection. To reject a link, a side sends a code from
+ * `handshakeRefusals` in place of the 0; an unauthenticated node learns nothing else. The sides
+ * strictly alternate, so any bytes beyond the expected message are a protocol violation.
  */
 import { assert } from '../../base/assert.ts';
 import { bytesOf } from '../../base/byte-text.ts';
@@ -36,24 +35,27 @@ const responseBytes = 1 + proofBytes;
 const welcomeBytes = 1 + 6;
 const goOn = 0;
 
-/** Why there is no link. The codes are part of the wire format: append only; 0: never sent. */
+/**
+ * Reasons for rejecting a link. The codes are part of the wire format: append only. Code 0 is never
+ * sent.
+ */
 export const refusals = {
   stranger: { code: 0, text: 'it does not speak the peer protocol' },
   version: { code: 1, text: 'the versions of the peer protocol differ' },
   cluster: { code: 2, text: 'the cluster-names differ' },
   secret: { code: 3, text: 'the peer-secrets differ' },
-  remote: { code: 4, text: 'without peer-secret only nodes of the same machine are peers' },
+  remote: { code: 4, text: 'without peer-secret only nodes of the same machine may connect' },
 } as const;
 
 type Refusal = keyof typeof refusals;
 
 export interface Refused {
   readonly kind: 'refused';
-  /** What to send to the other side before the link ends; may be empty. */
+  /** Bytes to send before closing the link. May be empty. */
   readonly send: Buffer;
   readonly by: 'us' | 'peer';
   readonly refusal: Refusal;
-  /** What the other side said instead, for the log. */
+  /** The other side's mismatching version or cluster name, for the log. */
   readonly theirs?: string;
 }
 
@@ -68,11 +70,13 @@ export type Step =
   | Refused;
 
 export interface Handshake {
-  /** The first message of this side; empty if the other side begins. */
+  /** Returns this side's first message, which is empty for the acceptor. */
   opening(): Buffer;
-  /** Not called again after `done` or `refused`. */
+  /** Processes received bytes. Must not be called after a `done` or `refused` step. */
   receive(bytes: Buffer): Step;
-  /** Used instead of `opening` for a node on another machine when there is no secret. */
+  /**
+   * Called instead of `opening` to reject a node on another machine when no secret is configured.
+   */
   refuseRemote(): Refused;
 }
 
@@ -80,7 +84,7 @@ export interface Party {
   readonly nodeId: Buffer;
   readonly clusterName: string;
   readonly secret: string;
-  /** Random, for this session alone. */
+  /** A random value that is unique to this handshake. */
   readonly nonce: Buffer;
   readonly hashes: Pick<Hashes, 'hmacSha256' | 'equal'>;
 }
@@ -105,9 +109,12 @@ function proofOf(role: 'D' | 'A', party: Party, session: Session): Buffer {
 }
 
 function check(party: Party): void {
-  assert(party.nodeId.length === idBytes, 'a node id has 20 bytes');
-  assert(party.nonce.length === nonceBytes, 'a nonce has 16 bytes');
-  assert(Buffer.byteLength(party.clusterName) <= clusterNameBytesMax, 'a cluster-name is short');
+  assert(party.nodeId.length === idBytes, 'a node ID must be 20 bytes');
+  assert(party.nonce.length === nonceBytes, 'a nonce must be 16 bytes');
+  assert(
+    Buffer.byteLength(party.clusterName) <= clusterNameBytesMax,
+    'cluster-name must be at most 255 bytes',
+  );
 }
 
 function refuse(refusal: Refusal, send: Buffer, theirs?: string): Refused {
@@ -120,12 +127,12 @@ function refusedByPeer(code: number): Refused {
   return { kind: 'refused', send: emptyBytes, by: 'peer', refusal };
 }
 
-/** The message of an acceptor that refuses a hello, or refuses before one came. */
+/** Encodes the rejection that an acceptor sends instead of a challenge. */
 function refusalBytes(refusal: Refusal): Buffer {
   return Buffer.concat([magic, Buffer.from([handshakeVersion, refusals[refusal].code])]);
 }
 
-/** The message has not arrived whole. */
+/** The step returned while a message is incomplete. */
 const more: Step = { kind: 'more', send: emptyBytes };
 const stranger = refuse('stranger', emptyBytes);
 
@@ -137,7 +144,7 @@ function beginsWithMagic(bytes: Buffer): boolean {
 export class DiallerHandshake implements Handshake {
   readonly #party: Party;
   #heard = emptyBytes;
-  /** Known once its proof was right. */
+  /** Set once the acceptor's proof has been verified. */
   #peerId: Buffer | undefined;
 
   constructor(party: Party) {
@@ -205,7 +212,7 @@ export class AcceptorHandshake implements Handshake {
   #heard = emptyBytes;
   #session: Session | undefined;
 
-  /** `token`: the first one that the dialler is given. */
+  /** `token` supplies the first clock token, which is sent in the welcome message. */
   constructor(party: Party, token: () => number) {
     check(party);
     this.#party = party;

@@ -1,53 +1,62 @@
-/** What links may cost and how long they may be silent. */
+/** Timeouts and resource limits for peer links. */
 
-/** A dialled address that has not answered in this time is dialled anew: packets are lost. */
+/**
+ * A connection attempt is abandoned and retried after this long, since its packets were probably
+ * lost.
+ */
 export const connectMs = 1000;
-/** From the first byte to the end of the handshake. */
+/** Time allowed for the whole handshake. */
 export const handshakeMs = 3000;
-/** How long a refused side may take to read the reason. */
+/** How long a rejected connection stays open so that the other side can read the reason. */
 export const refusedMs = 1000;
-/** Accepted links before their handshake is over; one more ends the oldest. */
+/** Maximum number of unauthenticated inbound links. A further one closes the oldest. */
 export const unprovenLinksMax = 1024;
 
-/** Members ping each other more often, so a shorter silence says nothing. */
+/**
+ * Shortest gap in traffic that counts as a stall. Members ping more often than this, so shorter
+ * gaps are normal.
+ */
 export const heldMsMin = 250;
-/** How often links are checked for silence. */
+/** Interval at which links are checked for inactivity. */
 export const pulseMs = 500;
-/** A dialled link that has been silent for so long is pinged. */
+/** An outbound link is pinged after receiving nothing for this long. */
 export const pingAfterMs = 2000;
 /**
- * A link that stays silent for so long is half-open and is closed: its calls would wait for ever.
- * Longer where members may be silent for longer.
+ * A link that receives nothing for this long is assumed to be half-open and is closed, so that its
+ * calls do not wait forever. A longer `peer-silence-ms` extends this timeout.
  */
 export const silenceMsLeast = 5000;
 
-/** A request may come so late after it was sent; older ones are refused (rule: message age). */
+/** Requests that were sent longer ago than this are rejected (rule: message age). */
 export const requestAgeMsMax = 60_000;
 /**
- * So long after a message was sent, everything that it has led to is over: a node that accepted it
- * at the last moment may have sent messages of its own.
+ * Upper bound on how long a message can have effects after it was sent. A node that accepts it at
+ * the maximum age may still send follow-up messages.
  */
 export const lastEchoMs: number = requestAgeMsMax + 30_000;
 
-/** Bytes of one link that the network has not taken; beyond, calls are `overloaded`. */
+/** Maximum size of a link's send buffer. Further calls fail with `overloaded`. */
 export const unsentBytesMax = 64 * 1024 * 1024;
 export const unansweredCallsMax = 20_000;
-/** Requests of one link that are being handled; beyond, they are refused with BUSY. */
+/** Maximum number of requests being handled per link. Further ones are rejected with BUSY. */
 export const handledRequestsMax = 20_000;
 
-/** The precision of deadlines, so that many calls are timed out together. */
+/** Deadlines are rounded up to this granularity, so that one timer expires many calls. */
 export const deadlineStepMs = 10;
 
 /**
- * A link that has held for so long and breaks is dialled again at once; a peer that does not answer
- * within the same time cannot be reached.
+ * A link that breaks after being up for this long is redialled immediately. If that does not
+ * succeed within the same time, the peer is unreachable.
  */
 export const redialMs = 500;
 export const backoffMsMin = 50;
 export const backoffMsMax = 1000;
-/** By then a node that has begun to listen was dialled by each that looks for it. */
+/**
+ * Within this time after a node starts listening, every peer that is trying to reach it has
+ * dialled.
+ */
 export const dialledMs: number = 2 * backoffMsMax;
 
-/** How often an unchanged complaint is repeated. */
+/** Minimum interval between identical log messages about one host. */
 export const complaintPeriodMs = 600_000;
 export const complaintsMax = 1000;

@@ -1,15 +1,15 @@
 /**
- * The frames that two nodes exchange, in both directions, after their handshake.
+ * Framing of peer messages after the handshake. Both directions use the same format.
  *
- *   frame = u32 bytes behind this number | u8 kind | u32 request id | u48 token | body
+ *   frame = u32 length of the rest | u8 kind | u32 request id | u48 token | body
  *
- * Kinds 1..200 are requests, those above belong to the transport. An answer carries the id of its
- * request. The token of an answer is a reading of the answerer's clock; the token of a request is
- * the latest one heard from the peer (see `Request.ageMs`).
+ * Kinds 1..200 are requests, and higher ones are reserved for the transport. A reply carries its
+ * request's ID. The token in a reply is a reading of the responder's clock, and a request echoes
+ * the latest token received (see `PeerRequest.ageMs`).
  *
- * Invariant of the reader: memory grows with the bytes that came, never with a length that was
- * announced, and a frame that is too long is noticed by its header. The buffer of a long frame is
- * made at its full length, because pages that nothing was written to take no memory.
+ * Invariant: the reader's memory use grows with the bytes received, never with a declared length,
+ * and an oversized frame is rejected from its header. A long frame's buffer may be allocated in
+ * full, because untouched pages use no physical memory.
  */
 import { assert } from '../../base/assert.ts';
 import {
@@ -27,40 +27,42 @@ export const requestKindMax = 200;
 
 export const answerKinds = {
   ok: 201,
-  /** The body is the text of an error. */
+  /** An error reply. The body is the error message. */
   refused: 202,
 } as const;
 
-/** A request of the transport itself, to see whether the peer still answers. */
+/** A transport-level keepalive request. */
 export const pingKind = 203;
 
 const lengthBytes = 4;
 export const frameHeaderBytes = lengthBytes + 1 + 4 + 6;
 
 const pageBytes = 16 * 1024;
-/** Longer bodies are not copied, but sent as a part of their own. */
+/** Larger bodies are sent as separate buffers instead of being copied. */
 const copiedBodyBytesMax = 4 * 1024;
 const heldBytesMin = 256;
-/** A frame of which so much has come gets all of its buffer: copying it again and again is slow. */
+/**
+ * Once this much of a frame has arrived, its whole buffer is allocated to avoid repeated copying.
+ */
 const longBytes = 1024 * 1024;
 
 export interface Frame {
   readonly kind: number;
   readonly requestId: number;
   readonly token: number;
-  /** A view of the chunk, or of a buffer of its own if it came in pieces. */
+  /** A view of the received chunk, or of a separate buffer if the frame spanned several chunks. */
   readonly body: Buffer;
 }
 
-/** After such a fault the stream cannot be read any further. */
+/** A framing error, after which the stream is unusable. */
 export type FrameFault = 'a frame is too long' | 'a frame is too short';
 
-/** Reads frames from a stream that may be split anywhere. */
+/** Reads frames from a byte stream with arbitrary chunk boundaries. */
 export class FrameReader {
   readonly #frameBytesMax: number;
   #chunk = emptyBytes;
   #at = 0;
-  /** The beginning of a frame that has not arrived whole: a copy, because chunks are borrowed. */
+  /** The received part of an incomplete frame. It is copied because chunks are borrowed. */
   #held = emptyBytes;
   #heldBytes = 0;
   #fault: FrameFault | undefined;
@@ -69,19 +71,19 @@ export class FrameReader {
     this.#frameBytesMax = frameBytesMax;
   }
 
-  /** After a fault `next` returns nothing more. */
+  /** The framing error, if any. Once it is set, `next` returns no more frames. */
   get fault(): FrameFault | undefined {
     return this.#fault;
   }
 
-  /** Call it only after the previous chunk has been read to its end. */
+  /** Supplies the next chunk. The previous chunk must have been fully consumed. */
   push(chunk: Buffer): void {
-    assert(this.#at === this.#chunk.length, 'one chunk after the other');
+    assert(this.#at === this.#chunk.length, 'the previous chunk must be consumed first');
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /** Undefined: more bytes are needed, or there is a fault. */
+  /** Returns the next frame, or undefined if more bytes are needed or there was a framing error. */
   next(): Frame | undefined {
     if (this.#fault !== undefined) return undefined;
     if (this.#heldBytes === 0) {
@@ -115,7 +117,7 @@ export class FrameReader {
     return frame;
   }
 
-  /** Copies from the chunk until `bytes` are held; false if they have not arrived yet. */
+  /** Copies from the chunk until `bytes` are buffered. Returns false if too few have arrived. */
   #hold(bytes: number): boolean {
     const count = Math.min(bytes - this.#heldBytes, this.#chunk.length - this.#at);
     if (count > 0) {
@@ -128,7 +130,7 @@ export class FrameReader {
     return this.#heldBytes >= bytes;
   }
 
-  /** Grows the buffer to twice what is held, or to the end of the frame. */
+  /** Doubles the buffer, up to the frame size. A long frame gets its full size at once. */
   #grow(needed: number, frameBytes: number): void {
     const isLong = needed >= longBytes;
     const doubled = isLong ? frameBytes : Math.min(frameBytes, this.#held.length * 2);
@@ -156,25 +158,25 @@ function decode(bytes: Buffer, at: number, frameBytes: number): Frame {
 }
 
 /**
- * Writes frames into as few parts as possible: short bodies are copied behind their headers, so
- * that everything written in one turn is usually one part. Bytes returned by `take` never change.
+ * Coalesces frames into as few buffers as possible. Short bodies are copied after their headers, so
+ * one tick's output is usually a single buffer. Buffers returned by `take` are never modified.
  */
 export class FrameWriter {
   #parts: Buffer[] = [];
   #partsBytes = 0;
   #page = emptyBytes;
-  /** The open part: #page from here to #end. */
+  /** The part being filled is `#page` from `#start` to `#end`. */
   #start = 0;
   #end = 0;
 
-  /** Bytes written and not yet taken. */
+  /** Number of bytes written since the last `take`. */
   get bytes(): number {
     return this.#partsBytes + this.#end - this.#start;
   }
 
   /** A long body is not copied, so the caller must not change it afterwards. */
   write(kind: number, requestId: number, token: number, body: Buffer): void {
-    assert(token >= 0 && token <= u48Max, 'a token is a u48');
+    assert(token >= 0 && token <= u48Max, 'a token must fit in 48 bits');
     const copied = body.length <= copiedBodyBytesMax;
     const bytes = frameHeaderBytes + (copied ? body.length : 0);
     if (this.#end + bytes > this.#page.length) this.#turnPage();

@@ -1,11 +1,11 @@
 /**
- * One connection between two nodes: the handshake, then frames. Its owner (`Dialler` or
- * `ServedLink`) decides what the frames mean.
+ * One connection between two nodes, which carries the handshake and then frames. Its owner
+ * (`Dialler` or `InboundLink`) interprets the frames.
  *
  *   opening -> proving -> ready -> closed        opening, proving -> refused -> closed
  *
- * Invariant: no frame is read before the handshake is over. What is sent in one turn leaves in one
- * write when the turn is over.
+ * Invariant: no frame is read before the handshake completes. All frames sent in one tick go out in
+ * a single write at the end of that tick.
  */
 
 import type { System, Timer } from '../../base/runtime/ports.ts';
@@ -17,34 +17,34 @@ import type { Socket, SocketEvents } from './sockets.ts';
 import type { PeerId } from './transport.ts';
 
 export interface LinkOwner {
-  /** The address that was dialled, `host:port`; undefined if the peer dialled this node. */
+  /** The dialled address as `host:port`, or undefined for an inbound link. */
   readonly dialled: string | undefined;
-  /** The handshake is over. */
+  /** Called when the handshake has completed. */
   onReady(): void;
   /** Called whenever bytes arrive after the handshake, before their frames are handled. */
   onHeard(): void;
   onFrame(frame: Frame): void;
-  /** Called once, unless the owner itself has closed the link. */
+  /** Called once when the link closes, unless the owner closed it. */
   onClosed(reason: string): void;
 }
 
-/** What all links of a transport share. */
+/** Settings and services shared by all links of a transport. */
 export interface LinkWorld {
   readonly system: System;
   readonly complaints: Complaints;
   readonly frameBytesMax: number;
-  /** A link that is silent for so long is given up. */
+  /** A link that receives nothing for this long is closed. */
   readonly silenceMs: number;
   /** Without a secret, only nodes on this machine are accepted as peers. */
   readonly hasSecret: boolean;
-  /** Calls `flush` of the link when this turn is over. */
+  /** Schedules the link's `flush` for the end of this tick. */
   wake(link: PeerLink): void;
 }
 
 export class PeerLink implements SocketEvents {
-  /** Known once the link is ready. */
+  /** Empty until the handshake has completed. */
   peerId: PeerId = '';
-  /** The latest token received: on a dialled link, a reading of the peer's clock. */
+  /** The latest token received. On an outbound link it is a reading of the peer's clock. */
   token = 0;
   readonly #world: LinkWorld;
   readonly #owner: LinkOwner;
@@ -64,7 +64,7 @@ export class PeerLink implements SocketEvents {
     this.#reader = new FrameReader(world.frameBytesMax);
   }
 
-  /** Right after the socket was made. */
+  /** Must be called immediately after the socket is created. */
   attach(socket: Socket): void {
     this.#socket = socket;
     if (this.#owner.dialled === undefined) this.onOpen();
@@ -76,14 +76,12 @@ export class PeerLink implements SocketEvents {
     this.#deadline = this.#world.system.timers.after(ms, () => this.#tooLate());
   }
 
-  /** Bytes that were written and that the network has not taken yet. */
+  /** Number of bytes buffered but not yet handed to the network. */
   get unsentBytes(): number {
     return this.#writer.bytes + (this.#socket?.unsentBytes ?? 0);
   }
 
-  /**
-   * For how long nothing was received, not counting time in which this process itself stood still.
-   */
+  /** Time since anything was received, excluding local process pauses. */
   get silentMs(): number {
     return this.#silentMs;
   }
@@ -98,26 +96,26 @@ export class PeerLink implements SocketEvents {
     if (this.#state === 'ready' && this.#writer.bytes > 0) this.#socket?.write(this.#writer.take());
   }
 
-  /** Called every `pulseMs`. */
+  /** Updates the idle time. Called every `keepaliveIntervalMs`. */
   pulse(nowMs: number): void {
     this.#silentMs += Math.min(nowMs - this.#pulseAtMs, 2 * pulseMs);
     this.#pulseAtMs = nowMs;
   }
 
-  /** Closes the link and tells the owner. */
+  /** Closes the link and notifies the owner. */
   end(reason: string): void {
     if (this.#state === 'closed') return;
     this.close();
     this.#owner.onClosed(reason);
   }
 
-  /** Closes the link because a proven peer broke the protocol. */
+  /** Closes the link because an authenticated peer violated the protocol. */
   abort(reason: string): void {
     this.#complain(`a peer broke the protocol: ${reason}`);
     this.end(reason);
   }
 
-  /** Closes the link at once, without telling the owner. */
+  /** Closes the link immediately, without notifying the owner. */
   close(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
@@ -173,8 +171,7 @@ export class PeerLink implements SocketEvents {
   }
 
   /**
-   * Sends the reason and leaves the other side a moment to read it, because closing drops unsent
-   * bytes.
+   * Sends the rejection and closes the link after a delay, because closing discards unsent bytes.
    */
   #refuse({ by, refusal, theirs, send }: Refused): void {
     const { text } = refusals[refusal];

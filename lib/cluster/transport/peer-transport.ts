@@ -1,12 +1,11 @@
 /**
- * The `Transport`: knows which addresses are dialled, which links were accepted, and which link
- * leads to which peer.
+ * Implements `Transport`. It manages outbound and inbound links and maps each peer to its link.
  *
- *   call    -> Dialler -> PeerLink ~~ frames ~~> PeerLink -> ServedLink -> handler
+ *   call    -> Dialler -> PeerLink ~~ frames ~~> PeerLink -> InboundLink -> handler
  *
- * Invariant: at most one dialled link is used per peer. When two addresses lead to one peer the
- * newer link is kept and the other address rests until it breaks. A link that was accepted is never
- * closed in favour of another, because requests on it may be under way.
+ * Invariant: at most one outbound link per peer is in use. If two addresses reach the same peer,
+ * the newer link is kept and the other address is suspended until that link breaks. An inbound link
+ * is never closed in favour of another, because it may have requests in flight.
  */
 import { assert } from '../../base/assert.ts';
 import { Deferred, type Later } from '../../base/later.ts';
@@ -25,21 +24,21 @@ import type { Handler, PeerAddress, PeerId, Transport } from './transport.ts';
 export interface PeerTransportOptions {
   /** At most 255 bytes. */
   readonly clusterName: string;
-  /** If it is empty, only nodes on this machine are accepted as peers. */
+  /** The shared peer secret. If it is empty, only nodes on this machine may connect. */
   readonly secret: string;
-  /** As the words of `bind`. */
+  /** Addresses to listen on, in the syntax of the `bind` directive. */
   readonly binds: readonly string[];
-  /** 0: any free one. */
+  /** Port 0 picks any free port. */
   readonly port: number;
   readonly frameBytesMax: number;
-  /** For how long a member may be silent. */
+  /** How long a member may be unresponsive. Links stay open for at least this long. */
   readonly silenceMs?: number;
 }
 
 interface Peer {
   /** The dialler with a ready link to this peer; undefined if there is none. */
   dialler: Dialler | undefined;
-  /** Its link was just lost; calls wait for a new one. */
+  /** The dialler that is reconnecting after a lost link. Calls are queued on it meanwhile. */
   redialling: Dialler | undefined;
   heard: number;
 }
@@ -51,7 +50,7 @@ export class PeerTransport implements Transport {
   readonly #handlers: (Handler | undefined)[] = new Array(requestKindMax + 1).fill(undefined);
   readonly #diallers = new Map<string, Dialler>();
   readonly #peers = new Map<PeerId, Peer>();
-  /** Accepted links, oldest first: before the handshake is over, and after it. */
+  /** Inbound links before and after authentication, oldest first. */
   readonly #unproven = new Set<ServedLink>();
   readonly #served = new Set<ServedLink>();
   readonly #hungUp = new Map<PeerId, Deferred<void>>();
@@ -63,7 +62,7 @@ export class PeerTransport implements Transport {
   readonly #world: LinkWorld;
   readonly #diallerPorts: DiallerPorts;
   readonly #servedPorts: ServedLinkPorts;
-  /** Links with something to send when this turn is over. */
+  /** Links to flush at the end of this tick. */
   #woken: PeerLink[] = [];
   #beforeFlush: (() => void)[] = [];
   #isFlushDue = false;
@@ -117,7 +116,7 @@ export class PeerTransport implements Transport {
     return this.#port;
   }
 
-  /** Rejects with a ListenError. */
+  /** Starts listening and dialling. Rejects with a `ListenError` if the port cannot be bound. */
   async start(nodeId: Buffer): Promise<void> {
     const { binds, port } = this.#options;
     this.#nodeId = nodeId;
@@ -130,7 +129,7 @@ export class PeerTransport implements Transport {
     for (const dialler of this.#diallers.values()) dialler.start();
   }
 
-  /** Call it after `start` has ended; it may be called again. */
+  /** Call only after `start` has settled. Repeated calls are harmless. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
@@ -148,8 +147,8 @@ export class PeerTransport implements Transport {
   }
 
   handle(kind: number, handler: Handler): void {
-    assert(kind >= 1 && kind <= requestKindMax, 'kinds of requests are 1..200');
-    assert(this.#handlers[kind] === undefined, 'a kind has one handler');
+    assert(kind >= 1 && kind <= requestKindMax, 'a request kind must be in 1..200');
+    assert(this.#handlers[kind] === undefined, 'a request kind must have only one handler');
     this.#handlers[kind] = handler;
   }
 
@@ -173,7 +172,7 @@ export class PeerTransport implements Transport {
   }
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
-    assert(kind >= 1 && kind <= requestKindMax, 'kinds of requests are 1..200');
+    assert(kind >= 1 && kind <= requestKindMax, 'a request kind must be in 1..200');
     const dialler = this.#diallerOf(peer);
     if (dialler === undefined) return failed('unreachable');
     const nowMs = this.#system.clock.monotonicMs();
@@ -239,17 +238,18 @@ export class PeerTransport implements Transport {
   #party(): Party {
     const { clusterName, secret } = this.#options;
     const { random, hashes } = this.#system;
-    assert(this.#nodeId !== undefined, 'links are made after the start');
+    assert(this.#nodeId !== undefined, 'the transport must be started before links are created');
     return { nodeId: this.#nodeId, clusterName, secret, nonce: random.bytes(nonceBytes), hashes };
   }
 
   /**
-   * With too many unproven links the oldest is closed, so a host that opens links and says nothing
-   * loses its own.
+   * Accepts a connection. At the limit of unauthenticated links the oldest is closed, so a host
+   * that opens idle connections only evicts its own.
    */
   #accept(socket: Socket): SocketEvents {
     const [oldest] = this.#unproven;
-    if (this.#unproven.size >= unprovenLinksMax) oldest?.end('too many strangers');
+    if (this.#unproven.size >= unprovenLinksMax)
+      oldest?.end('too many unauthenticated connections');
     const served = new ServedLink(this.#servedPorts);
     const token = (): number => Math.floor(this.#system.clock.monotonicMs());
     const handshake = new AcceptorHandshake(this.#party(), token);
@@ -263,7 +263,7 @@ export class PeerTransport implements Transport {
   #connected(dialler: Dialler): void {
     const { peerId, address } = dialler;
     if (peerId === this.#nodeId?.toString('hex')) {
-      this.#system.log.debug('an address is this node itself', address);
+      this.#system.log.debug('a dialled address belongs to this node', address);
       dialler.end();
       for (const listener of this.#ownAddressListeners) listener(address);
       return;
@@ -343,7 +343,7 @@ export class PeerTransport implements Transport {
   }
 
   readonly #flush = (): void => {
-    // Also runs functions that are added meanwhile.
+    // The loop also runs callbacks that are added during it.
     for (const run of this.#beforeFlush) run();
     this.#beforeFlush = [];
     const woken = this.#woken;
@@ -354,15 +354,12 @@ export class PeerTransport implements Transport {
 }
 
 /**
- * One timer for the deadlines of all calls. Most calls are answered long before, so it runs about
- * once per time-out and finds little, instead of being set and cancelled for every call.
+ * A single timer for all call deadlines. Most calls complete long before theirs, so the timer fires
+ * about once per timeout period instead of being set and cancelled for every call.
  */
 class Deadlines {
   readonly #system: System;
-  /**
-   * Ends the calls that are due; returns the earliest deadline of the others, infinity if there is
-   * none.
-   */
+  /** Times out the overdue calls and returns the earliest remaining deadline, or Infinity. */
   readonly #expire: (nowMs: number) => number;
   #timer: Timer | undefined;
   #nextAtMs = Number.POSITIVE_INFINITY;
@@ -372,7 +369,7 @@ class Deadlines {
     this.#expire = expire;
   }
 
-  /** Adds a deadline. */
+  /** Moves the timer forward if this deadline is the earliest. */
   add(deadlineAtMs: number, nowMs: number): void {
     if (deadlineAtMs >= this.#nextAtMs) return;
     this.#timer?.cancel();

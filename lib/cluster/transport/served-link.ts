@@ -1,7 +1,7 @@
 /**
- * A link that a peer has dialled: its requests go to the handlers, their answers go back, in
- * whatever order they come. Every answer hands out a reading of the clock; the request that carries
- * it back was sent after that moment.
+ * An inbound peer link. It dispatches requests to handlers and sends the replies in completion
+ * order. Every reply carries a reading of the local clock, and a request that echoes that reading
+ * must have been sent after it.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { outcomeOf } from '../../base/later.ts';
@@ -23,7 +23,7 @@ export interface ServedLinkPorts {
   onClosed(served: ServedLink): void;
 }
 
-/** The id of frames that answer no request and only show that this node is alive. */
+/** Request ID of heartbeat frames, which reply to no request. */
 const lifeSignId = 0;
 
 export class ServedLink implements LinkOwner {
@@ -34,7 +34,7 @@ export class ServedLink implements LinkOwner {
   #heardSincePulse = false;
   #saidSincePulse = false;
   #heardAtMs = 0;
-  /** The latest silence, and when it ended. */
+  /** The duration and end time of the most recent gap in incoming traffic. */
   #silence = { ms: 0, endedAtMs: 0 };
 
   constructor(ports: ServedLinkPorts) {
@@ -45,7 +45,7 @@ export class ServedLink implements LinkOwner {
     this.#link = link;
   }
 
-  /** Known once the link is ready. */
+  /** Empty until the handshake has completed. */
   get peerId(): PeerId {
     return this.#link?.peerId ?? '';
   }
@@ -59,15 +59,15 @@ export class ServedLink implements LinkOwner {
   }
 
   /**
-   * Called every `pulseMs`. While a long request arrives slowly there is nothing to answer, so its
-   * sender gets a sign of life. Closes the link if the peer was silent for so long that all its
-   * requests are too old.
+   * Called every `keepaliveIntervalMs`. Sends a heartbeat if data is arriving but no reply has gone
+   * out, as during a slow, large request. Closes the link once the peer has been idle for so long
+   * that any request would be stale.
    */
   pulse(nowMs: number): void {
     const link = this.#link;
     if (link === undefined) return;
     link.pulse(nowMs);
-    if (link.silentMs > requestAgeMsMax) link.end('the peer is silent');
+    if (link.silentMs > requestAgeMsMax) link.end('the peer is not responding');
     else if (this.#heardSincePulse && !this.#saidSincePulse) this.#ok(lifeSignId, emptyBytes);
     this.#heardSincePulse = false;
     this.#saidSincePulse = false;
@@ -99,7 +99,7 @@ export class ServedLink implements LinkOwner {
     const { kind, requestId } = frame;
     const ageMs = Math.max(0, this.#nowMs() - frame.token);
     if (kind === pingKind) this.#ok(requestId, emptyBytes);
-    else if (kind > requestKindMax) this.#link?.abort(`kind ${kind} is no request`);
+    else if (kind > requestKindMax) this.#link?.abort(`frame type ${kind} is not a request`);
     else if (ageMs > requestAgeMsMax) this.#refuse(requestId, 'ERR stale request');
     else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');
     else this.#handle(frame, ageMs);
@@ -137,14 +137,16 @@ export class ServedLink implements LinkOwner {
   #ok(requestId: number, body: Buffer): void {
     if (body.length + frameHeaderBytes <= this.#ports.world.frameBytesMax) {
       this.#answer(answerKinds.ok, requestId, body);
-    } else this.#refuse(requestId, 'ERR the answer is longer than a frame may be');
+    } else this.#refuse(requestId, 'ERR the reply exceeds the maximum frame size');
   }
 
   #refuse(requestId: number, text: string): void {
     this.#answer(answerKinds.refused, requestId, Buffer.from(text));
   }
 
-  /** Other errors are bugs of this program; the peer is told nothing about them. */
+  /**
+   * Sends an expected error to the peer. Any other error is a bug and is rethrown locally instead.
+   */
   #fail(requestId: number, error: unknown): void {
     const text = refusalText(error);
     if (text !== undefined) this.#refuse(requestId, text);

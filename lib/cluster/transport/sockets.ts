@@ -1,19 +1,18 @@
 /**
- * Byte streams as the transport needs them, so that TCP and the simulated network are each a small
- * file and everything above (handshake, frames, deadlines, reconnecting) is the same code over
- * either.
+ * The byte-stream interface under the peer transport. TCP and the simulated network both implement
+ * it, so they share the code for handshakes, framing, deadlines and reconnecting.
  */
 import type { Later } from '../../base/later.ts';
 import type { PeerAddress } from './transport.ts';
 
 /**
- * Events of one socket; each called in a turn of its own. `onClose` comes once, last, when the
- * other side or the network has ended it; nothing is called after `destroy`.
+ * Socket callbacks, each invoked in its own tick. `onClose` is called last, and once, when the peer
+ * or the network ends the connection. Nothing is called after `destroy`.
  */
 export interface SocketEvents {
-  /** Called for a socket that was connected; an accepted one is open from the start. */
+  /** Called when an outbound socket connects. An accepted socket is open from the start. */
   onOpen(): void;
-  /** `bytes` are borrowed for the turn. */
+  /** `bytes` is valid only during this tick. */
   onBytes(bytes: Buffer): void;
   onClose(reason: string): void;
 }
@@ -22,7 +21,7 @@ export interface Socket {
   /** The host of the other end, once the socket is open. */
   readonly remoteHost: string;
   readonly isLoopback: boolean;
-  /** Bytes handed over that the network has not taken yet. */
+  /** Number of bytes written but not yet handed to the network. */
   readonly unsentBytes: number;
   /** The caller must not change the bytes afterwards. */
   write(parts: readonly Buffer[]): void;
@@ -37,8 +36,8 @@ export interface Listener {
 
 export interface Sockets {
   /**
-   * `accept` makes the events of each new connection, which is open already. Port 0: any free one.
-   * Fails with a ListenError.
+   * Listens on an address; port 0 picks any free port. `accept` receives each new, already open
+   * connection and returns its callbacks. Rejects with a `ListenError`.
    */
   listen(address: PeerAddress, accept: (socket: Socket) => SocketEvents): Promise<Listener>;
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */

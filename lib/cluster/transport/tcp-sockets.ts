@@ -1,6 +1,6 @@
 /**
- * The real door to other nodes: TCP. Nothing is decided here, because `peer-transport.ts` is tested
- * over the simulated network as well, this file only over the real one.
+ * The TCP implementation of `Sockets`. Keep logic out of this file: `peer-transport.ts` also runs
+ * in the simulator, while this file is tested only on a real network.
  */
 import dns from 'node:dns';
 import { createServer, isIP, type Socket as NetSocket, connect as netConnect } from 'node:net';
@@ -59,7 +59,9 @@ export class TcpSockets implements Sockets {
 
 class TcpSocket implements Socket {
   readonly #raw: NetSocket;
-  /** Empty, and therefore no loopback address, if the connection ended before this was read. */
+  /**
+   * Empty if the connection closed before its address was read, so it does not count as loopback.
+   */
   #host: string;
   #failure = 'closed by the other side';
   #destroyed = false;
@@ -81,7 +83,10 @@ class TcpSocket implements Socket {
     return this.#raw.writableLength;
   }
 
-  /** There is no half-closed state: a side that ends or fails is gone. */
+  /**
+   * Attaches the callbacks. Half-closed connections are not supported: an end or an error closes
+   * the socket.
+   */
   listen(events: SocketEvents): void {
     const raw = this.#raw;
     raw.on('connect', () => {
@@ -100,7 +105,7 @@ class TcpSocket implements Socket {
     });
   }
 
-  /** Makes one system call, whatever the number of parts. */
+  /** Writes all parts with one system call. */
   write(parts: readonly Buffer[]): void {
     const raw = this.#raw;
     if (parts.length > 1) raw.cork();

@@ -1,13 +1,14 @@
 /**
- * The door to the other nodes: requests with an answer, over links that are dialled for ever.
- * `peer-transport.ts` is the one implementation, over the sockets of TCP or of the simulator; both
- * pass `spec/contract/transport-contract.ts`.
+ * The request/reply interface between nodes, over links that reconnect indefinitely.
+ * `peer-transport.ts` implements it on TCP or simulated sockets, and both variants must pass
+ * `spec/contract/transport-contract.ts`.
  *
- * A peer is known by its node id (40 hex digits), which its handshake has proved. Each node dials
- * all others and calls over the links that it dialled; it answers over those that it accepted.
+ * A peer is identified by its node ID (40 hex digits), which the handshake authenticates. Every
+ * node dials all the others. It sends requests on its outbound links and replies on its inbound
+ * links.
  *
- * Bodies that come in, of requests and of answers, are borrowed for the turn. The caller must not
- * change a body after handing it over, but may use it for several calls.
+ * Incoming request and reply bodies are valid only during the current tick. An outgoing body must
+ * not be modified after it is passed in, but may be reused for several calls.
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import {
@@ -33,7 +34,7 @@ export interface PeerAddress {
 
 const peerErrorCodes = {
   unreachable: 'there is no link to the peer; nothing was sent',
-  overloaded: 'the queue of the link is full; nothing was sent',
+  overloaded: 'the send queue to the peer is full; nothing was sent',
   lost: 'the link broke after the request was sent',
   timeout: 'the peer did not answer in time',
   refused: 'the peer refused the request',
@@ -41,7 +42,10 @@ const peerErrorCodes = {
 
 export type PeerErrorCode = keyof typeof peerErrorCodes;
 
-/** `refused`: the message is the one of the handler's error, a whole RESP error text. */
+/**
+ * A failed peer call. If `code` is `refused`, the message is the remote handler's complete RESP
+ * error.
+ */
 export class PeerError extends Error {
   readonly code: PeerErrorCode;
 
@@ -65,7 +69,7 @@ export class PeerError extends Error {
     return new RedisError(this.message, decodeErrorCode(this.message));
   }
 
-  /** False if the peer has certainly not seen the request. */
+  /** False if the peer definitely did not receive the request. */
   get wasSent(): boolean {
     return this.code !== 'unreachable' && this.code !== 'overloaded';
   }
@@ -76,89 +80,100 @@ export function isRefusedWith(error: unknown, code: ErrorCode | StoreErrorCode):
   return error instanceof PeerError && error.remoteError?.code === code;
 }
 
-/** What the caller is told of a handler's error; undefined: it is a bug of this program. */
+/** Returns the error text to send to the calling peer, or undefined if the error is a bug. */
 export function refusalText(error: unknown): string | undefined {
   if (error instanceof RedisError) return error.message;
   if (error instanceof CodecError) return `ERR ${error.message}`;
   return error instanceof StoreError ? `STORE ${error.code}` : undefined;
 }
 
-/** Whether the error comes from another node, from its answer or from a disk, and may pass. */
+/**
+ * True for an expected failure of a peer, its reply or a disk, which may be temporary. False for a
+ * bug.
+ */
 export function mayPass(error: unknown): error is Error {
   return error instanceof PeerError || refusalText(error) !== undefined;
 }
 
 export interface Request {
   readonly from: PeerId;
-  /** The host that the request comes from. */
   readonly fromHost: string;
-  /** Borrowed for the turn. */
+  /** Valid only during the current tick. */
   readonly body: Buffer;
   /**
-   * The request was sent at most so long ago, by this node's own monotonic clock: every answer
-   * gives the peer a reading of it, and every request returns the latest one. Requests older than
-   * 60 s are refused before a handler sees them (rule: message age).
+   * An upper bound on the request's age, measured on this node's monotonic clock: every reply gives
+   * the peer a reading of that clock, and every request echoes the latest one. Requests older than
+   * 60 s are rejected before they reach a handler (rule: message age).
    */
   readonly ageMs: number;
   /**
-   * For how long nothing came from the peer after it had sent this, as far as is known: it may
-   * have given this node up meanwhile, and asked another one. Left out: the link was not silent.
+   * Length of the gap in traffic that may have delayed this request, if there was one. During that
+   * gap the peer may have marked this node down and retried elsewhere.
    */
   readonly heldMs?: number | undefined;
 }
 
-/** Answers now or later. If it throws a RedisError, the caller gets a `refused` with its text. */
+/**
+ * Handles a peer request and returns the reply body. A thrown `RedisError` reaches the caller as a
+ * `refused` error with the same text.
+ */
 export type Handler = (request: Request) => Later<Buffer>;
 
 export interface Transport {
-  /** The port listened on; 0 before `start`. */
+  /** The listening port, or 0 before `start`. */
   readonly port: number;
-  /** Listens under this id (20 bytes). All handlers must be set before. */
+  /** Starts listening under the given 20-byte node ID. Register all handlers first. */
   start(nodeId: Buffer): Promise<void>;
-  /** Ends every link; what is under way fails with `lost`. */
+  /** Closes all links. Calls in flight fail with `lost`. */
   stop(): Promise<void>;
 
-  /** Sets the handler of a kind (1..200; higher ones belong to the transport). */
+  /**
+   * Registers the handler for a request kind in 1..200. Higher kinds are reserved for the
+   * transport.
+   */
   handle(kind: number, handler: Handler): void;
 
   /**
-   * Dials this address for ever, with back-off. Repeated calls change nothing. If the address leads
-   * to this node itself, dialling stops (`onOwnAddress`).
+   * Keeps a link to this address, reconnecting with backoff. Repeated calls have no effect.
+   * Dialling stops if the address turns out to be this node's own (see `onOwnAddress`).
    */
   dial(address: PeerAddress): void;
   forget(address: PeerAddress): void;
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
   resolve(host: string): Later<readonly string[]>;
 
-  /** Fails with a PeerError. */
+  /** Sends a request and resolves with the reply body. Rejects with a `PeerError`. */
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer>;
   /**
-   * Calls `run` once, when this turn is over and before its calls are sent; `run` may make more
-   * calls.
+   * Runs the callback once at the end of this tick, before buffered requests are sent. It may make
+   * further calls.
    */
   beforeFlush(run: () => void): void;
-  /** Sends now what would leave when this turn is over. */
+  /** Sends buffered frames now instead of at the end of the tick. */
   flush(): void;
-  /** The peer counts as down: calls that wait for its answer fail with `timeout`. */
+  /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
   giveUp(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;
-  /** The peer is known to be there: if it is to be dialled again later, that happens now. */
+  /** Reconnects immediately, skipping any backoff, because the peer is known to be up. */
   redial(peer: PeerId): void;
-  /** Settles once no link is open that the peer has dialled: all that came over it has arrived. */
+  /**
+   * Resolves once the peer has no open inbound link, which means that all its requests have
+   * arrived.
+   */
   hungUp(peer: PeerId): Deferred<void>;
-  /** Tells all peers that this node is alive, though its turn is not over. */
+  /** Sends a heartbeat to all peers immediately, for use during a long tick. */
   showLife(): void;
-  /** Grows whenever something arrives from the peer on the link that was dialled to it. */
+  /** Returns a counter that increases whenever data arrives on the outbound link to the peer. */
   heard(peer: PeerId): number;
 
   /**
-   * Listeners are called in the turn in which a dialled link becomes ready for calls, or is lost. A
-   * link that is lost is dialled again at once, and calls wait for that. Only if it fails the peer
-   * is unreachable: its process may have ended, while a broken link alone says nothing of it.
+   * These listeners run synchronously when an outbound link becomes ready or is lost. A lost link
+   * is redialled immediately, and calls are queued meanwhile. The peer is reported as unreachable
+   * only if that fails, because a broken link alone does not mean that its process has died.
    */
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void;
   onDisconnected(listener: (peer: PeerId) => void): void;
   onUnreachable(listener: (peer: PeerId) => void): void;
-  /** An address that was dialled leads to this node itself; it is not dialled again. */
+  /** Reports a dialled address that belongs to this node. The address is not dialled again. */
   onOwnAddress(listener: (address: PeerAddress) => void): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Calls that are made while a broken link is dialled again. They are sent once it is ready; until
- * then the peer has certainly not seen them.
+ * Queues the calls made while a broken link is reconnecting, and sends them once it is ready. A
+ * call that fails in this queue has definitely not reached the peer.
  */
 import { Deferred } from '../../base/later.ts';
 import { unansweredCallsMax } from './limits.ts';
@@ -24,7 +24,7 @@ export class UnsentCalls {
     return answer;
   }
 
-  /** Fails the calls that are due. Returns the earliest deadline of the others. */
+  /** Fails the overdue calls and returns the earliest remaining deadline. */
   expire(nowMs: number): number {
     const due = this.#calls.filter(({ deadlineAtMs }) => deadlineAtMs <= nowMs);
     this.#calls = this.#calls.filter(({ deadlineAtMs }) => deadlineAtMs > nowMs);
@@ -35,7 +35,7 @@ export class UnsentCalls {
     );
   }
 
-  /** `call`: as `Dialler.call`. */
+  /** Sends all queued calls through `call`, which behaves like `Dialler.call`. */
   send(call: (kind: number, body: Buffer, deadlineAtMs: number) => Deferred<Buffer>): void {
     for (const { kind, body, deadlineAtMs, answer } of this.#take()) {
       answer.follow(() => call(kind, body, deadlineAtMs));

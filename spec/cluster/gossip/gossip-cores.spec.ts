@@ -1,4 +1,4 @@
-/** How long a suspect has, how a node judges itself, what is told first. */
+/** Tests suspicion timeouts, local health, the rumour queue and gossip message encoding. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -20,8 +20,8 @@ import { Rumours, tellingsFor } from '../../../lib/cluster/gossip/rumours-core.t
 import { suspicionMs } from '../../../lib/cluster/gossip/suspicion-core.ts';
 import { entryOf, idOf } from './gossip-world.ts';
 
-describe('the deadline of a suspicion', () => {
-  it('falls from six times the minimum to the minimum as two others confirm', () => {
+describe('suspicion timeout', () => {
+  it('drops from six times the minimum to the minimum as two peers confirm the suspicion', () => {
     expect(suspicionMs(1, 10, 500)).to.equal(12_000);
     expect(suspicionMs(2, 10, 500)).to.be.closeTo(
       12_000 - (10_000 * Math.log(2)) / Math.log(3),
@@ -32,11 +32,11 @@ describe('the deadline of a suspicion', () => {
     expect(suspicionMs(1, 1000, 500)).to.be.closeTo(36_000, 1e-6);
   });
 
-  it('is the minimum where two others cannot confirm', () => {
+  it('uses the minimum when the ring is too small for two confirmations', () => {
     for (const present of [1, 2, 3]) expect(suspicionMs(1, present, 500)).to.equal(2000);
   });
 
-  it('never grows with the accusers, and never shrinks with the members', () => {
+  it('never increases with more accusers or decreases with more members', () => {
     const counts = fc.integer({ min: 4, max: 5000 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 6 }), counts, counts, (accusers, a, b) => {
@@ -48,8 +48,8 @@ describe('the deadline of a suspicion', () => {
   });
 });
 
-describe('the awareness of a node', () => {
-  it('stays within its bounds', () => {
+describe('LocalHealth', () => {
+  it('keeps the health score within its bounds', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: -3, max: 3 })), (changes) => {
         const awareness = new Awareness(0);
@@ -62,7 +62,7 @@ describe('the awareness of a node', () => {
     );
   });
 
-  it('is not trusted after the start, nor after a standstill, which costs a point once', () => {
+  it('applies a grace period after startup and after a stall, and scores each stall once', () => {
     const awareness = new Awareness(0);
     expect(awareness.isTrusted(startGraceMs - 1)).to.equal(false);
     expect(awareness.isTrusted(startGraceMs)).to.equal(true);
@@ -75,10 +75,10 @@ describe('the awareness of a node', () => {
   });
 });
 
-describe('the rumours of a node', () => {
+describe('RumourQueue', () => {
   const bytes = (text: string): Buffer => Buffer.from(text);
 
-  it('are told so many times each, the least told first, of these the newest', () => {
+  it('sends the least transmitted rumours first, and the newest among those', () => {
     const rumours = new Rumours();
     rumours.add('a', bytes('a1'));
     rumours.add('b', bytes('b1'));
@@ -89,7 +89,7 @@ describe('the rumours of a node', () => {
     expect(rumours.take(100, 4).map(String)).to.deep.equal(['a2', 'c1', 'b1']);
   });
 
-  it('are each told to the end, whatever the room, with the newest word', () => {
+  it("sends each member's latest rumour up to the retransmit limit, for any message size", () => {
     const adds = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { minLength: 1, maxLength: 30 });
     fc.assert(
       fc.property(adds, fc.integer({ min: 1, max: 9 }), fc.nat(12), (added, tellings, room) => {
@@ -110,12 +110,12 @@ describe('the rumours of a node', () => {
     );
   });
 
-  it('are told the oftener the more members there are', () => {
+  it('raises the retransmit limit as the ring grows', () => {
     expect([1, 9, 10, 99, 100, 1000].map(tellingsFor)).to.deep.equal([4, 4, 8, 8, 12, 16]);
   });
 });
 
-describe('a message of members', () => {
+describe('gossip message encoding', () => {
   const digest = Buffer.from('12345678');
   const fingerprint = Buffer.from('abcdefgh');
   const rumours = [
@@ -129,7 +129,7 @@ describe('a message of members', () => {
     entries: encodeEntries([0, 63], encoded),
   };
 
-  it('comes back from its bytes', () => {
+  it('round-trips every message type', () => {
     expect(decodeMessage(messages.news)).to.deep.equal({
       kind: 'news',
       digest,
@@ -147,7 +147,7 @@ describe('a message of members', () => {
     });
   });
 
-  it('is refused with a CodecError when it is cut off, longer, or of another format', () => {
+  it('throws a CodecError for truncated input, trailing bytes or an unknown format', () => {
     for (const bytes of Object.values(messages)) {
       for (let at = 0; at < bytes.length; at += 1) {
         expect(() => decodeMessage(bytes.subarray(0, at))).to.throw(CodecError);

@@ -1,7 +1,7 @@
 /**
- * Many nodes in virtual time that do nothing but gossip, over links which can break, be slow, lose
- * calls, and come back one after the other as redialled ones do. A node can be killed and started
- * again, or stand still: then its timers and whatever is sent to it wait.
+ * Simulates a cluster of gossip-only nodes in virtual time. Links can break, delay or drop
+ * messages, and reconnect one by one. Nodes can be killed, restarted or paused. A paused node's
+ * timers and incoming messages wait until it resumes.
  */
 import { Deferred, isLater } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
@@ -21,9 +21,9 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 export interface GossipWorldOptions {
   readonly count: number;
   readonly seed?: number;
-  /** Of calls and answers: they vanish with this probability. */
+  /** Probability that a request or reply is dropped. */
   readonly loss?: number;
-  /** Peers learn of a broken link from routing as well. */
+  /** If true, the routing layer also reports broken links, which triggers an immediate probe. */
   readonly hints?: boolean;
 }
 
@@ -35,9 +35,9 @@ export interface Change {
 }
 
 const latencyMsMax = 5;
-/** Until a link that can be there is there again. */
+/** Maximum time for a healed link to reconnect. */
 const redialMsMax = 1500;
-/** A silent peer's link is given up. */
+/** Time after which the link to an unresponsive peer is closed. */
 const silenceMs = 5000;
 
 export function idOf(index: number): PeerId {
@@ -74,10 +74,12 @@ export class GossipWorld {
   readonly #byId: ReadonlyMap<PeerId, GossipNode>;
   readonly #broken = new Set<string>();
   messages = 0;
-  /** Sent; as much is received. With the heads of frames. */
+  /** Total bytes sent, including frame headers. */
   bytes = 0;
   loss: number;
-  /** What is said between these vanishes, and no link tells: neither now nor when it is over. */
+  /**
+   * Selects node pairs whose messages are dropped silently, without disconnect or reconnect events.
+   */
   isMuted: (from: GossipNode, to: GossipNode) => boolean = () => false;
 
   constructor(options: GossipWorldOptions) {
@@ -89,7 +91,7 @@ export class GossipWorld {
     this.#byId = new Map(this.nodes.map((node) => [node.id, node]));
   }
 
-  /** All know each other from their disks. */
+  /** Starts the nodes as if each had loaded the full member list from disk. */
   start(nodes: readonly GossipNode[] = this.nodes): void {
     const known = nodes.map(({ index }) => entryOf(index));
     for (const node of nodes) node.begin(entryOf(node.index), known);
@@ -107,13 +109,16 @@ export class GossipWorld {
     return this.nodes.filter(({ gossip }) => gossip !== undefined);
   }
 
-  /** What each running node thinks of this one, itself left out; one word if all agree. */
+  /**
+   * Returns the distinct states that the other running nodes report for this node: a single word if
+   * they agree.
+   */
   view(index: number): string {
     const observers = this.running.filter((node) => node.index !== index);
     return [...new Set(observers.map((node) => node.stateOf(index) ?? 'unknown'))].sort().join(' ');
   }
 
-  /** Steps until it holds; answers how long that took, or Infinity. */
+  /** Advances time until the condition holds. Returns the elapsed time, or Infinity on timeout. */
   async until(holds: () => boolean, limitMs: number, stepMs = 50): Promise<number> {
     for (let waitedMs = 0; waitedMs <= limitMs; waitedMs += stepMs) {
       if (holds()) return waitedMs;
@@ -127,7 +132,9 @@ export class GossipWorld {
     return this.#broken.size === 0 || !this.#broken.has(`${from.index}>${to.index}`);
   }
 
-  /** Both ways; the node that has dialled notices at once. */
+  /**
+   * Breaks the links between two groups in both directions. The dialling side notices immediately.
+   */
   cut(some: readonly GossipNode[], others: readonly GossipNode[]): void {
     for (const a of some) {
       for (const b of others) {
@@ -138,7 +145,7 @@ export class GossipWorld {
     }
   }
 
-  /** Every link comes back when it is redialled. */
+  /** Restores the links between two groups, each after a random reconnect delay. */
   mend(some: readonly GossipNode[], others: readonly GossipNode[]): void {
     for (const a of some) {
       for (const b of others) {
@@ -163,7 +170,7 @@ export class GossipWorld {
     }
   }
 
-  /** With what it wrote down; a boot epoch later. */
+  /** Restarts a node from its persisted state with the next boot epoch. */
   restart(node: GossipNode): void {
     const { incarnation } = node.remembered;
     const nextEpoch = (Math.floor(incarnation / 2 ** 20) + 1) * 2 ** 20;
@@ -172,7 +179,7 @@ export class GossipWorld {
     this.mend([node], this.running);
   }
 
-  /** As SIGSTOP. */
+  /** Simulates SIGSTOP. */
   pause(node: GossipNode): void {
     node.isPaused = true;
     this.time.timers().after(silenceMs, () => {
@@ -181,7 +188,10 @@ export class GossipWorld {
     });
   }
 
-  /** SIGCONT, in the order of the loop of Node: timers, then sockets, its lost links among these. */
+  /**
+   * Simulates SIGCONT in Node's event-loop order: timers first, then socket events, including
+   * disconnects.
+   */
   resume(node: GossipNode): void {
     node.isPaused = false;
     const others = this.running.filter((other) => other !== node);
@@ -214,9 +224,9 @@ export class GossipNode implements Transport {
   readonly port = 16_379;
   gossip: Gossip | undefined;
   isPaused = false;
-  /** Of its monotonic clock. */
+  /** Offset added to this node's monotonic clock. */
   aheadMs = 0;
-  /** Own entry, as it would start again. */
+  /** The node's own persisted entry, used on restart. */
   remembered: Entry;
   disk: readonly Entry[] = [];
   layoutsDiffered = 0;
@@ -262,7 +272,7 @@ export class GossipNode implements Transport {
   }
 
   get running(): Gossip {
-    if (this.gossip === undefined) throw new Error('this node does not run');
+    if (this.gossip === undefined) throw new Error('the node is not running');
     return this.gossip;
   }
 
@@ -298,7 +308,7 @@ export class GossipNode implements Transport {
     for (const listener of this.#listeners) listener(peer, { host: '', port: 0 });
   }
 
-  /** The link to it: with all that is under way. */
+  /** Fails all in-flight calls to the peer, as when its link breaks. */
   lost(peer: PeerId): void {
     for (const [answer, to] of this.#underWay) {
       if (to !== peer) continue;
@@ -318,7 +328,7 @@ export class GossipNode implements Transport {
   }
 
   hungUp(): Deferred<void> {
-    throw new Error('gossip does not ask for that');
+    throw new Error('gossip is not expected to call this method');
   }
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
@@ -399,7 +409,9 @@ export class GossipNode implements Transport {
     }
   }
 
-  /** What was borrowed is overwritten afterwards, so that nobody gets away with keeping it. */
+  /**
+   * Delivers a message and then overwrites its buffer, to catch code that retains borrowed bytes.
+   */
   #carry(from: GossipNode, to: GossipNode, body: Buffer, arrive: (body: Buffer) => void): void {
     const { world } = this;
     world.messages += 1;

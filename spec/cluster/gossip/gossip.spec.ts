@@ -1,4 +1,7 @@
-/** Many nodes come to one view of which are there, through deaths, splits, pauses and lies. */
+/**
+ * Tests that gossip converges despite crashes, network partitions, process pauses and false
+ * rumours.
+ */
 import { expect } from 'chai';
 import { encodeEntries, encodeRumour } from '../../../lib/cluster/gossip/gossip-messages.ts';
 import { gossipKinds } from '../../../lib/cluster/gossip/peer-kinds.ts';
@@ -6,7 +9,7 @@ import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { entryOf, type GossipNode, GossipWorld, idOf } from './gossip-world.ts';
 
 const minuteMs = 60_000;
-/** Until the starts are over and verdicts are trusted. */
+/** Long enough for the startup grace period to end. */
 const startMs = 8000;
 
 async function worldOf(count: number, options: { seed?: number; hints?: boolean } = {}) {
@@ -17,7 +20,7 @@ async function worldOf(count: number, options: { seed?: number; hints?: boolean 
   return world;
 }
 
-/** All running nodes have the same entries. */
+/** True if all running nodes have the same member entries. */
 function isOneView(world: GossipWorld): boolean {
   const views = world.running.map(({ running }) =>
     [...running.entries()]
@@ -42,7 +45,7 @@ function changesTo(world: GossipWorld, state: string, index: number): number {
 }
 
 describe('gossip', () => {
-  it('at rest says nothing but probes', async () => {
+  it('sends only probes while membership is stable', async () => {
     const world = await worldOf(20);
     [world.messages, world.bytes] = [0, 0];
     await world.time.advance(minuteMs);
@@ -52,10 +55,10 @@ describe('gossip', () => {
   });
 
   for (const [how, hints, limitMs] of [
-    ['lost to probes alone', false, 5000],
-    ['lost to routing', true, 3500],
+    ['detected by probes alone', false, 5000],
+    ['reported by routing', true, 3500],
   ] as const) {
-    it(`finds one of 5 that is ${how} down, everywhere within ${limitMs / 1000} s, and no other`, async () => {
+    it(`marks only the crashed node of 5 down (${how}) within ${limitMs / 1000} s`, async () => {
       for (let seed = 1; seed <= 5; seed += 1) {
         const world = await worldOf(5, { seed, hints });
         world.kill(world.node(2));
@@ -70,7 +73,7 @@ describe('gossip', () => {
     });
   }
 
-  it('finds one of 50 that stands still down, however long it stays so', async () => {
+  it('marks a paused node of 50 down for as long as it stays paused', async () => {
     const world = await worldOf(50);
     world.pause(world.node(7));
     const others = world.nodes.filter(({ index }) => index !== 7);
@@ -81,7 +84,7 @@ describe('gossip', () => {
     for (const { index } of others) expect(changesTo(world, 'suspect', index)).to.equal(0);
   });
 
-  it('shows members down in rings of two and three, too, where no other one can confirm it', async () => {
+  it('marks a member down in rings of two or three, which are too small for confirmations', async () => {
     for (const count of [2, 3]) {
       const world = await worldOf(count);
       world.kill(world.node(0));
@@ -89,7 +92,7 @@ describe('gossip', () => {
     }
   });
 
-  it('brings a change to all within 3 s, each told of it once', async () => {
+  it('spreads a change to all members within 3 s and reports it once on each', async () => {
     const world = await worldOf(50);
     const facts = { ...entryOf(9).facts, name: 'moved', host: '10.9.9.9' };
     world.node(9).running.say({ facts });
@@ -100,10 +103,10 @@ describe('gossip', () => {
     expect(world.node(9).remembered.incarnation).to.equal(2 ** 20 + 1);
     [world.messages] = [0];
     await world.time.advance(minuteMs);
-    expect(world.messages, 'quiet again').to.be.below(50 * 120 * 2 + 2000);
+    expect(world.messages, 'traffic returns to the idle rate').to.be.below(50 * 120 * 2 + 2000);
   });
 
-  it('tells all of a member that one has learnt of', async () => {
+  it('spreads a new member that only one node knows about', async () => {
     const world = new GossipWorld({ count: 6 });
     world.start(world.nodes.slice(0, 5));
     await world.time.advance(startMs);
@@ -112,7 +115,7 @@ describe('gossip', () => {
     expect(await world.until(() => isAllAlive(world), minuteMs)).to.be.below(5000);
   });
 
-  it('finds by digests what no rumour tells', async () => {
+  it('uses digests to repair entries that rumours missed', async () => {
     const world = new GossipWorld({ count: 10 });
     const known = world.nodes.map(({ index }) => entryOf(index));
     const news = entryOf(4, { incarnation: 2 ** 20 + 5, nonce: 77 });
@@ -129,7 +132,7 @@ describe('gossip', () => {
     ['5 minutes', 5 * minuteMs, 10],
     ['2 hours', 120 * minuteMs, 4],
   ] as const) {
-    it(`is one again within 30 s after a split of ${name}, and nobody refutes twice`, async () => {
+    it(`converges within 30 s after a partition of ${name}, with one refutation per node`, async () => {
       const world = await worldOf(count, { hints: true });
       const halves = [world.nodes.slice(0, count / 2), world.nodes.slice(count / 2)] as const;
       world.cut(...halves);
@@ -148,7 +151,7 @@ describe('gossip', () => {
     });
   }
 
-  it('is one again after splits of 24 nodes in three, short and long, refuting once each', async () => {
+  it('converges after three-way partitions of 24 nodes, with at most one refutation each', async () => {
     for (const [seed, splitMs] of [
       [1, 3000],
       [2, 8000],
@@ -171,7 +174,7 @@ describe('gossip', () => {
     }
   });
 
-  it('finds out by its own probes that a split is over, where no link has told', async () => {
+  it('detects a healed partition by probing when there is no reconnect event', async () => {
     const world = await worldOf(10);
     world.isMuted = (from, to) => from.index % 2 !== to.index % 2;
     await world.time.advance(5 * minuteMs);
@@ -183,7 +186,7 @@ describe('gossip', () => {
     expect(refutations(world)).to.deep.equal(world.nodes.map(() => 1));
   });
 
-  it('never forgets one that stood still for 60 s, which comes back by refuting once', async () => {
+  it('retains a member that pauses for 60 s, which recovers with one refutation', async () => {
     for (const hints of [false, true]) {
       const world = await worldOf(10, { hints });
       const node = world.node(3);
@@ -199,14 +202,14 @@ describe('gossip', () => {
     }
   });
 
-  /** The members that this node took for suspect or worse. */
+  /** Returns the members that this node has ever marked as not alive. */
   function accusedBy(world: GossipWorld, node: GossipNode): readonly string[] {
     return world.changes
       .filter(({ at, entry }) => at === node && entry.state !== 'alive' && entry.id !== node.id)
       .map(({ entry }) => `${entry.id} ${entry.state}`);
   }
 
-  it('lets no member be accused by one that stalls, however often that happens', async () => {
+  it('does not let a repeatedly stalling node accuse healthy members', async () => {
     const world = await worldOf(10);
     const node = world.node(0);
     for (const stallMs of [300, 700, 1100, 2000, 4000, 4900, 450, 5000]) {
@@ -223,7 +226,7 @@ describe('gossip', () => {
     }
   });
 
-  it('takes no member for down where every tenth message is lost', async () => {
+  it('marks no member down at 10% message loss', async () => {
     const world = await worldOf(20);
     world.loss = 0.1;
     await world.time.advance(10 * minuteMs);
@@ -233,7 +236,7 @@ describe('gossip', () => {
     expect(isAllAlive(world)).to.equal(true);
   });
 
-  it('lets a restarted node outrank its past without refuting', async () => {
+  it('lets a restarted node supersede its old entry without a refutation', async () => {
     const world = await worldOf(5, { hints: true });
     const node = world.node(1);
     world.kill(node);
@@ -245,7 +248,7 @@ describe('gossip', () => {
     expect(world.node(0).running.entry(idOf(1))?.nonce).to.equal(1002);
   });
 
-  it('outranks what is known of it when its own incarnation went back', async () => {
+  it('supersedes its old entry when a node restarts with a lower incarnation', async () => {
     const world = await worldOf(5);
     const node = world.node(1);
     node.running.say({});
@@ -260,7 +263,7 @@ describe('gossip', () => {
     expect(node.remembered.incarnation).to.be.above(2 ** 20 + 2);
   });
 
-  it('keeps one that left out, whatever older news says, until it comes back itself', async () => {
+  it('keeps a departed member out despite stale rumours, until it rejoins', async () => {
     const world = await worldOf(6);
     const stale = world.node(5);
     world.cut([stale], world.nodes);
@@ -277,7 +280,7 @@ describe('gossip', () => {
     expect(await world.until(() => isAllAlive(world), minuteMs)).to.be.below(5000);
   });
 
-  it('lets no old exchange bring back the dead, and doubts a death it only reads of', async () => {
+  it('ignores a stale alive entry in a table sync, and treats a down entry as suspect', async () => {
     const world = await worldOf(5);
     world.kill(world.node(2));
     await world.until(() => world.view(2) === 'down', minuteMs);
@@ -297,7 +300,7 @@ describe('gossip', () => {
     expect(changesTo(world, 'down', 3)).to.equal(0);
   });
 
-  it('forgets a member 72 hours after it left, and does not learn of it again', async () => {
+  it('purges a member 72 hours after it left and does not relearn it', async () => {
     const world = await worldOf(4);
     const hoursMs = 60 * minuteMs;
     world.node(3).running.leave();
@@ -317,7 +320,7 @@ describe('gossip', () => {
     expect(world.view(3)).to.equal('unknown');
   });
 
-  it('shows both processes of a cloned directory, and they end up quiet', async () => {
+  it('reports both processes of a cloned data directory without endless refutations', async () => {
     const world = await worldOf(5);
     const twins = [2, 3000];
     world.node(0).running.learn({ ...entryOf(1), twins });
@@ -325,7 +328,8 @@ describe('gossip', () => {
     for (const { running } of world.nodes) {
       expect(running.entry(idOf(1))?.twins).to.deep.equal(twins);
     }
-    // The other process outranks this one, which knows of it and lets it.
+    // The clone announces a higher incarnation. The original knows of the clone and does not
+    // refute.
     world.node(0).running.learn({ ...entryOf(1), incarnation: 2 ** 21, nonce: 3000, twins });
     await world.time.advance(3000);
     expect(isOneView(world)).to.equal(true);
@@ -336,7 +340,7 @@ describe('gossip', () => {
     expect(world.node(1).running.refuted).to.equal(1);
   });
 
-  it('says when a peer has other layouts, and nothing while all have the same', async () => {
+  it('reports a layout mismatch only when fingerprints differ', async () => {
     const world = await worldOf(4);
     expect(world.nodes.map(({ layoutsDiffered }) => layoutsDiffered)).to.deep.equal([0, 0, 0, 0]);
     world.node(2).fingerprint = Buffer.alloc(8, 1);
@@ -344,7 +348,7 @@ describe('gossip', () => {
     for (const { layoutsDiffered } of world.nodes) expect(layoutsDiffered).to.be.above(0);
   });
 
-  it('refuses nodes that are no members', async () => {
+  it('rejects gossip from non-members', async () => {
     const world = await worldOf(3);
     world.node(0).strangers.add(idOf(2));
     for (const kind of [gossipKinds.gossip, gossipKinds.relay]) {
@@ -361,7 +365,7 @@ describe('gossip', () => {
     }
   });
 
-  it('falls silent when it is stopped', async () => {
+  it('sends no messages after it is stopped', async () => {
     const world = await worldOf(3);
     for (const { running } of world.nodes) {
       running.say({});

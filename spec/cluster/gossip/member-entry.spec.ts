@@ -1,4 +1,4 @@
-/** Which of two pieces of knowledge of a member holds: laws over all of them. */
+/** Property tests for merging and encoding member entries. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -15,7 +15,7 @@ const id = '0123456789abcdef0123456789abcdef01234567';
 const text = fc.string({ unit: 'grapheme', maxLength: 8 });
 const port = fc.nat(65_535);
 
-/** Few values each, so that entries are often equal in part. */
+/** Small value ranges make partially equal entries likely. */
 const entries: fc.Arbitrary<Entry> = fc.record({
   id: fc.constant(id),
   incarnation: fc.constantFrom(1, 2, 2 ** 20, 2 ** 52),
@@ -37,8 +37,8 @@ function entry(state: Entry['state'], incarnation: number): Entry {
   return { id, incarnation, state, facts, nonce: 5, twins: [] };
 }
 
-describe('an entry of a member', () => {
-  it('merges in any order, in any grouping, any number of times, to the same', () => {
+describe('member entries', () => {
+  it('merges commutatively, associatively and idempotently', () => {
     fc.assert(
       fc.property(entries, entries, entries, (a, b, c) => {
         expect(mergeEntries(a, b)).to.deep.equal(mergeEntries(b, a));
@@ -54,7 +54,7 @@ describe('an entry of a member', () => {
     );
   });
 
-  it('is never superseded by what it has been merged with', () => {
+  it('produces a merged entry that neither input supersedes', () => {
     fc.assert(
       fc.property(entries, entries, (a, b) => {
         const merged = mergeEntries(a, b);
@@ -74,7 +74,7 @@ describe('an entry of a member', () => {
     ['left', ['alive', 'suspect', 'down'], true],
   ];
   for (const [state, others, atEqual] of beats) {
-    it(`beats as ${state} ${others.join(', ')} ${atEqual ? 'from' : 'above'} its incarnation`, () => {
+    it(`lets ${state} supersede ${others.join(', ')} ${atEqual ? 'at the same' : 'only at a higher'} incarnation`, () => {
       for (const other of others) {
         expect(supersedes(entry(state, 7), entry(other, 7)), other).to.equal(atEqual);
         expect(supersedes(entry(state, 8), entry(other, 7)), other).to.equal(true);
@@ -83,7 +83,7 @@ describe('an entry of a member', () => {
     });
   }
 
-  it('gathers twins under one incarnation, and a higher one starts anew', () => {
+  it('accumulates clone nonces within an incarnation and resets them at a higher one', () => {
     const [a, b] = [
       { ...entry('alive', 3), twins: [1, 5] },
       { ...entry('alive', 3), twins: [2, 5] },
@@ -92,7 +92,7 @@ describe('an entry of a member', () => {
     expect(mergeEntries(a, entry('alive', 4)).twins).to.deep.equal([]);
   });
 
-  it('comes back from its bytes', () => {
+  it('round-trips an entry through its encoding', () => {
     fc.assert(
       fc.property(entries, (a) => {
         expect(decodeEntry(encodeEntry(a))).to.deep.equal(a);
@@ -101,7 +101,7 @@ describe('an entry of a member', () => {
     expect(encodeEntry(entry('alive', 2 ** 40)).length).to.be.below(100);
   });
 
-  it('refuses damaged bytes with a CodecError, whatever they are', () => {
+  it('throws only CodecError for truncated or corrupt input', () => {
     const bytes = encodeEntry({ ...entry('alive', 9), twins: [3, 4] });
     for (let at = 0; at < bytes.length; at += 1) {
       expect(() => decodeEntry(bytes.subarray(0, at))).to.throw(CodecError);

@@ -1,4 +1,4 @@
-/** What a node knows of all members, and how two nodes find where they differ. */
+/** Tests the member table and the digests that locate differences between two tables. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { type Entry, entryStates } from '../../../lib/cluster/gossip/member-entry.ts';
@@ -19,8 +19,8 @@ function tableOf(entries: Iterable<Entry>): MemberTable {
   return table;
 }
 
-describe('the table of members', () => {
-  it('has the digests of what is in it, however it got there', () => {
+describe('MemberTable', () => {
+  it('computes the same digests regardless of update order', () => {
     fc.assert(
       fc.property(puts, (changes) => {
         const entries = changes.map(({ index, ...change }) => entryOf(index, change));
@@ -37,7 +37,7 @@ describe('the table of members', () => {
     );
   });
 
-  it('names the one bucket in which another table differs', () => {
+  it('identifies the single bucket in which two tables differ', () => {
     const entries = Array.from({ length: 200 }, (_, index) => entryOf(index));
     const table = tableOf(entries);
     for (const [change, index] of [
@@ -55,7 +55,7 @@ describe('the table of members', () => {
     }
   });
 
-  it('has the same digest before and after it forgets a member that left', () => {
+  it('keeps the same digest when a departed member is purged', () => {
     const table = tableOf([0, 1, 2].map((index) => entryOf(index)));
     table.put(entryOf(1, { state: 'left' }), 1000);
     const digest = Buffer.from(table.digest);

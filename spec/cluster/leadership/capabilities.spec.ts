@@ -1,4 +1,4 @@
-/** What members can do together, and what a node still knows of that after a start. */
+/** Tests how the ring's common capabilities are computed and persisted. */
 import { expect } from 'chai';
 import {
   type Abilities,
@@ -12,7 +12,7 @@ import { Disk } from '../membership/stores.ts';
 
 const [one, two] = [1, 2];
 
-describe('the abilities of members', () => {
+describe('MemberCapabilities', () => {
   let remembered: Abilities[];
 
   beforeEach(() => {
@@ -26,7 +26,7 @@ describe('the abilities of members', () => {
       remember: (now) => remembered.push(now),
     });
 
-  it('are none until a member announces them, and what it announced last from then on', () => {
+  it('assumes no capabilities until a member advertises some, then uses the latest set', () => {
     const abilities = started(0);
     expect(abilities.of(one)).to.equal(0);
     abilities.hear(one, ownAbilities, 0);
@@ -35,7 +35,7 @@ describe('the abilities of members', () => {
     expect(abilities.of(one)).to.equal(0);
   });
 
-  it('are remembered once all have announced them, and count for one that is away', () => {
+  it('persists the common capabilities and assumes them for a member that is down', () => {
     const before = started(0);
     before.hear(one, ownAbilities, 0);
     expect(remembered).to.deep.equal([]);
@@ -48,17 +48,17 @@ describe('the abilities of members', () => {
     expect(remembered).to.have.length(1);
   });
 
-  it('are those that another member knows of one that was never heard', () => {
+  it('uses the common set reported by a peer for a member it has never heard from', () => {
     const abilities = started(0);
     abilities.hear(one, ownAbilities, ownAbilities);
     expect(abilities.of(two)).to.equal(ownAbilities);
     abilities.hear(two, 0, 0);
     expect([abilities.of(two), abilities.common]).to.deep.equal([0, 0]);
     abilities.hear(one, ownAbilities, ownAbilities);
-    expect(abilities.of(two), 'it knows better').to.equal(0);
+    expect(abilities.of(two), "a member's own report takes precedence").to.equal(0);
   });
 
-  it('are remembered although one that was given up never announced any', () => {
+  it('persists the common capabilities once a member that never advertised any is removed', () => {
     const counting = [one, two];
     const options = { common: 0, others: () => counting };
     const abilities = new MemberAbilities({ ...options, remember: (now) => remembered.push(now) });
@@ -68,13 +68,13 @@ describe('the abilities of members', () => {
     expect(remembered).to.deep.equal([ownAbilities]);
   });
 
-  it('are forgotten when a member comes back without them', () => {
+  it('shrinks the persisted set when a member is downgraded', () => {
     const abilities = started(ownAbilities);
     abilities.hear(two, 0, 0);
     expect(remembered).to.deep.equal([0]);
   });
 
-  it('outlive the process', async () => {
+  it('reads the persisted capabilities back from storage', async () => {
     const time = new VirtualTime(1);
     const disk = new Disk(time);
     await disk.open();

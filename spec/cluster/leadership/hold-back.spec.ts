@@ -33,9 +33,9 @@ function rig() {
   return { time, ring, own, holdBack, left, wait, send };
 }
 
-describe('the hold-back queue', () => {
+describe('RerouteQueue', () => {
   for (const what of ['coordinator', 'layout'] as const) {
-    it(`admits requests beside unanswered ones of their slot while its ${what} is the same`, () => {
+    it(`allows concurrent requests on a slot only while its ${what} is unchanged`, () => {
       const { ring, holdBack, send } = rig();
       const answer = send(holdBack.ticket([7]));
       const admits = (slot: number): boolean => holdBack.admits(holdBack.ticket([slot]));
@@ -47,7 +47,7 @@ describe('the hold-back queue', () => {
     });
   }
 
-  it('holds writes during each change of this node, and batches only after a standstill', () => {
+  it('holds writes during any leadership change, but batches only after a process pause', () => {
     const { own, holdBack } = rig();
     const admitted = () =>
       (['write', 'batch'] as const).filter((kind) => holdBack.admits(holdBack.ticket([7], kind)));
@@ -57,7 +57,7 @@ describe('the hold-back queue', () => {
     expect(admitted()).to.deep.equal([]);
   });
 
-  it('lets requests go in the order in which they came, whichever was refused first', async () => {
+  it('releases requests in arrival order, regardless of which was rejected first', async () => {
     const { time, holdBack, left, wait, send } = rig();
     const [first, second] = [holdBack.ticket([7]), holdBack.ticket([7])];
     const answer = send(first);
@@ -70,7 +70,7 @@ describe('the hold-back queue', () => {
     expect(left).to.deep.equal([first.number, second.number]);
   });
 
-  it('holds what shares any slot with an earlier request that waits, and nothing else', async () => {
+  it('holds a request only if it shares a slot with an earlier waiting request', async () => {
     const { time, holdBack, left, wait, send } = rig();
     send(holdBack.ticket([7]));
     const earlier = holdBack.ticket([8]);
@@ -86,7 +86,7 @@ describe('the hold-back queue', () => {
     expect(left).to.deep.equal([later[1]?.number]);
   });
 
-  it('holds a request without a coordinator only while one is expected, and until its time is over', async () => {
+  it('holds a request for an expected coordinator only until the request times out', async () => {
     const { time, ring, holdBack, left, wait } = rig();
     ring.coordinator = undefined;
     wait(holdBack.ticket([7]));

@@ -1,4 +1,4 @@
-/** Three members; one dies right after it has sent something. */
+/** Tests a ring of three in which one member crashes just after sending a message. */
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { after, nothing } from '../../../lib/base/later.ts';
@@ -41,12 +41,12 @@ async function ring(rig: SimRig): Promise<readonly [Member, Member, Member]> {
   return members;
 }
 
-describe('a decision after the death of a member', () => {
+describe('FailedPeerDrain', () => {
   for (const [held, where] of [
-    [1, 'at the node that decides'],
+    [1, 'at the coordinator'],
     [2, 'at another member'],
   ] as const) {
-    it(`comes after the last messages of that member have arrived ${where}`, async () => {
+    it(`delays writes until the last messages of a crashed member have arrived ${where}`, async () => {
       const rig = simRig();
       const [dying, deciding, other] = await ring(rig);
       rig.network.hold(hostOf(0), hostOf(held));

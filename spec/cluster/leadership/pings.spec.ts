@@ -1,4 +1,4 @@
-/** What members tell each other all the time. */
+/** Tests the ping payload and its compatibility with older versions. */
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { varintBytes } from '../../../lib/base/bytes.ts';
@@ -13,14 +13,11 @@ import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
 const databases = 3;
 
-/**
- * Without what has been added since: abilities, term, the time of the ring, the nearest member,
- * what all can do, and whether the disk is damaged or emptied.
- */
+/** Truncates a ping to the format of release 5394cea, which ends after the flush timestamps. */
 const firstRelease = (body: Buffer): Buffer =>
   body.subarray(0, -2 * varintBytes(ownAbilities) - 11);
 
-describe('a ping', () => {
+describe('pings', () => {
   let rigs: readonly ReplicaRig[];
   let time: VirtualTime;
   let trackers: Trackers;
@@ -64,7 +61,7 @@ describe('a ping', () => {
     });
   }
 
-  it('tells the process it comes from, and how far that is with the layouts', () => {
+  it("carries the sender's boot nonce, disk state and layout progress", () => {
     pings(0).hear(4, pings(1).body(), 123);
     const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
     expect(heard).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
@@ -73,7 +70,7 @@ describe('a ping', () => {
     expect(heard[1]?.[1].trackers).to.deep.equal(trackers);
   });
 
-  it('tells whether its disk was emptied; an older node counts as emptied while it refills', () => {
+  it('reports a wiped disk, and assumes one for an older node that is rebuilding', () => {
     for (const complete of [6, 7]) {
       for (isEmptied of [false, true]) {
         trackers = { ...trackers, complete };
@@ -86,7 +83,7 @@ describe('a ping', () => {
     }
   });
 
-  it('tells of every flush, so that a node that missed it hears of it', async () => {
+  it('propagates a flush to a node that missed it', async () => {
     const [here, there] = rigs as readonly [ReplicaRig, ReplicaRig];
     const stamp = there.replica.flushed.of(1) + there.clock.last + 4096;
     const [said, listening] = [pings(1), pings(0)];
@@ -98,7 +95,7 @@ describe('a ping', () => {
     expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, stamp, 0]);
   });
 
-  it('tells what its sender can do and whether it coordinates; one of the first release ends before that', () => {
+  it('carries capabilities and term, with defaults for release 5394cea', () => {
     const body = pings(1).body();
     const nonce = 2 ** 47 + 1;
     pings(0).hear(3, body, 0);
@@ -122,7 +119,7 @@ describe('a ping', () => {
     ]);
   });
 
-  it('tells how far the nearest member is, if that is known', () => {
+  it('carries the round-trip time to the nearest member, if known', () => {
     for (const [told, heard] of [
       [undefined, undefined],
       [0, 0],
@@ -135,7 +132,7 @@ describe('a ping', () => {
     }
   });
 
-  it('is understood by a node of more databases, and by one of fewer', () => {
+  it('is accepted by nodes with a different number of databases', () => {
     for (const told of [1, 2]) {
       pings(0, told).hear(1, pings(1).body(), 0);
       pings(0).hear(1, pings(1, told).body(), 0);
@@ -146,7 +143,7 @@ describe('a ping', () => {
     );
   });
 
-  it('tells the time of the ring beside the own clock; where it is left out, both are one', () => {
+  it("carries both the ring time and the sender's wall clock", () => {
     const { clock } = time.system();
     const ahead = new RingClock({ ...clock, wallMs: () => clock.wallMs() + 5000 });
     const here = new RingClock(clock);
@@ -156,7 +153,7 @@ describe('a ping', () => {
     expect(here.wallMs()).to.equal(clock.wallMs() + 5000);
   });
 
-  it('of another version or cut short is refused', () => {
+  it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
     for (let length = 0; length < firstRelease(body).length; length += 1) {
       expect(() => pings(0).hear(1, body.subarray(0, length), 0), `${length}`).to.throw(CodecError);

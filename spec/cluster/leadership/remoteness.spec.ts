@@ -1,9 +1,12 @@
-/** Which member is so far from the others that they decide sooner. */
+/** Tests the detection of a member whose latency makes it a poor coordinator. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Remoteness } from '../../../lib/cluster/leadership/remoteness.ts';
 
-/** What the member thinks of itself that has these round trips to the nearest other one. */
+/**
+ * True if `member` considers itself remote, given every member's round-trip time to its nearest
+ * peer.
+ */
 function remoteAt(nearest: readonly (number | undefined)[], member: number): boolean {
   const remoteness = new Remoteness();
   const others = nearest.map((_, at) => at).filter((at) => at !== member);
@@ -14,28 +17,28 @@ function remoteAt(nearest: readonly (number | undefined)[], member: number): boo
 const remote = (...nearest: readonly (number | undefined)[]): readonly number[] =>
   nearest.map((_, at) => at).filter((at) => remoteAt(nearest, at));
 
-describe('a remote member', () => {
-  it('is far from all others, which are near each other', () => {
+describe('remote member detection', () => {
+  it('flags a member that is far from peers that are close to each other', () => {
     expect(remote(1, 1, 200)).to.deep.equal([2]);
-    expect(remote(1, 200, 1, 1, 200), 'two of them').to.deep.equal([1, 4]);
+    expect(remote(1, 200, 1, 1, 200), 'two remote members').to.deep.equal([1, 4]);
   });
 
-  it('is none where members live in pairs, or each far from every other', () => {
+  it('flags no member if all are in close pairs or all are far apart', () => {
     expect(remote(1, 1, 1, 1), 'two sites of two').to.deep.equal([]);
     expect(remote(60, 60, 100), 'three sites').to.deep.equal([]);
     expect(remote(200, 200), 'a ring of two').to.deep.equal([]);
   });
 
-  it('is none by the word of one member, which may stand still since all became slow', () => {
+  it('ignores a single low latency report, which may come from a stalled member', () => {
     expect(remote(1, 200, 200)).to.deep.equal([]);
   });
 
-  it('is none as long as a member says nothing of its distance, as earlier versions do', () => {
+  it('flags no member while any member reports no latency, as older versions do', () => {
     expect(remote(1, undefined, 200)).to.deep.equal([]);
     expect(remote(1, 1, undefined)).to.deep.equal([]);
   });
 
-  it('is none within 50 ms, whatever the others say', () => {
+  it('never flags a member that is within 50 ms of a peer', () => {
     const ms = fc.nat({ max: 50 });
     fc.assert(
       fc.property(fc.array(ms, { minLength: 1, maxLength: 8 }), (nearest) => {
@@ -45,7 +48,7 @@ describe('a remote member', () => {
     );
   });
 
-  it('stays one until it is half as far', () => {
+  it('keeps a member flagged until its latency falls to half the threshold', () => {
     const remoteness = new Remoteness();
     remoteness.hear(1, 1);
     remoteness.hear(2, 1);

@@ -4,8 +4,8 @@ import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
 
 const soon = (): Promise<void> => new Promise((settle) => setImmediate(settle));
 
-describe('the retirement of a layout', () => {
-  it('is told once the writes are over that came by it, whatever has begun since', async () => {
+describe('layout retirement', () => {
+  it('announces retirement once writes under the old layout finish, ignoring newer ones', async () => {
     const decisions = new UnderWay();
     let oldest = 1;
     let told = 0;

@@ -1,4 +1,4 @@
-/** The ring as routing sees it: numbers that outlive layouts, owners by each of them. */
+/** Tests routing across layout changes: member numbers, owners, fallbacks and coordinators. */
 import { expect } from 'chai';
 import type { Verdict } from '../../../lib/cluster/gossip/member.ts';
 import { type Abilities, ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
@@ -17,7 +17,7 @@ import { membersOf } from '../membership/voters.ts';
 const partitions = 16;
 const slots = Array.from({ length: partitions }, (_, partition) => partition * 1024 + 5);
 
-describe('the view of a ring', () => {
+describe('RingView', () => {
   const first = firstLayout(alike(4), partitions, 3);
   const [self = '', b = '', c = '', d = ''] = first.members;
   let time: VirtualTime;
@@ -75,7 +75,7 @@ describe('the view of a ring', () => {
     for (const { id } of topology.members) if (id !== self) topology.heard(id, trackers);
   }
 
-  /** Ids of the owners of a slot in a layout. */
+  /** Returns the IDs of a slot's owners in a layout. */
   function rowOf({ n, members, owners }: Layout, slot: number): readonly string[] {
     const at = view.partitionOf(slot) * n;
     return [...owners.subarray(at, at + n)].map((index) => members[index] ?? '');
@@ -84,7 +84,7 @@ describe('the view of a ring', () => {
   const idsOf = (members: readonly number[]): readonly string[] =>
     members.map((member) => view.idOf(member));
 
-  it('names owners and fallbacks by the layout that is in force', () => {
+  it('returns the owners and fallbacks of the current layout', () => {
     for (const slot of slots) {
       expect(idsOf(view.ownersOf(slot))).to.deep.equal(rowOf(first, slot));
       expect(view.ownerSets(slot)).to.deep.equal([view.ownersOf(slot)]);
@@ -96,7 +96,7 @@ describe('the view of a ring', () => {
     expect([view.version, view.oldest, view.n]).to.deep.equal([1, 1, 3]);
   });
 
-  it('writes to both layouts during a change, reads from one, coordinates by the older', async () => {
+  it('writes to both layouts during a change, reads from one and coordinates by the older', async () => {
     const next = await change({
       kind: 'join',
       candidate: { id: memberId(9), weight: 1, zone: '' },
@@ -128,7 +128,7 @@ describe('the view of a ring', () => {
     expect(view.isDisputed).to.equal(false);
   });
 
-  it('never gives the number of a member to another one', async () => {
+  it('never reuses a member number', async () => {
     const numberOfC = view.numberOf(c);
     await change({ kind: 'remove', id: c });
     everybody('oldest', 2);
@@ -146,7 +146,7 @@ describe('the view of a ring', () => {
     ]);
   });
 
-  it('shows operators which members join or leave, and else what gossip says', async () => {
+  it('reports members as joining or leaving, and otherwise uses the gossiped state', async () => {
     const stateOf = (id: string): string => view.stateOf(view.numberOf(id) ?? -1);
     expect([self, b, c].map(stateOf)).to.deep.equal(['up', 'suspect', 'up']);
     await change(
@@ -158,7 +158,7 @@ describe('the view of a ring', () => {
     expect([memberId(9), d].map(stateOf)).to.deep.equal(['up', 'leaving']);
   });
 
-  it('tells its listeners of every change, and settles what waits for the next one', async () => {
+  it('notifies listeners of every change and resolves `nextChange` once', async () => {
     let told = 0;
     let waited = 0;
     view.onChange(() => {
@@ -178,7 +178,7 @@ describe('the view of a ring', () => {
     expect([told, waited]).to.deep.equal([before + 1, 1]);
   });
 
-  it('names one coordinator of a slot: the first owner that is there and acts', () => {
+  it('picks the first owner that is up and coordinating as the coordinator', () => {
     const [slot = 0] = slots;
     const [one, two, three] = view.coordinatorsOf(slot) as readonly [number, number, number];
     expect(view.coordinatorOf(slot)).to.equal(one);
@@ -192,7 +192,7 @@ describe('the view of a ring', () => {
     expect(view.coordinatorOf(slot)).to.equal(undefined);
   });
 
-  it('asks this node first, then the nearest member, and silent ones last', () => {
+  it('reads locally first, then from the fastest member, and from suspect members last', () => {
     const [near, far, silent] = [1, 2, 3];
     latencies.set(far, 50);
     verdicts.set(silent, 'suspect');
@@ -212,7 +212,7 @@ describe('the view of a ring', () => {
     expect(view.verdict(view.self)).to.equal('up');
   });
 
-  it('can do together what every member of an active layout can, and names those that cannot', () => {
+  it('requires a capability on all active members and names the ones that lack it', () => {
     const [one, two] = view.others as readonly [number, number];
     view.requireAll('take-over', 'EVAL');
     expect([view.allCan('take-over'), view.outdated]).to.deep.equal([true, 0]);
@@ -227,7 +227,7 @@ describe('the view of a ring', () => {
     );
   });
 
-  it('can do what a member cannot as soon as that is given up, while it still owns something', async () => {
+  it('ignores the capabilities of a removed member that is still in an active layout', async () => {
     abilities.set(view.numberOf(d) ?? -1, 0);
     expect(view.allCan('units')).to.equal(false);
     await change({ kind: 'remove', id: d });
@@ -235,7 +235,7 @@ describe('the view of a ring', () => {
     expect(view.active).to.include(view.numberOf(d));
   });
 
-  it('waits for a new member that has not come up, until it is known to be dead', async () => {
+  it('waits for a new member to come up, but not for an existing member that is down', async () => {
     expect(view.awaitsNewcomers).to.equal(false);
     verdicts.set(view.numberOf(b) ?? -1, 'down');
     expect(view.awaitsNewcomers, 'an old member that is down is not waited for').to.equal(false);

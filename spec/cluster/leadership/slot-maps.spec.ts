@@ -34,8 +34,8 @@ class FakeRing implements ShownRing {
   }
 }
 
-describe('the slot maps of a node', () => {
-  it('are one object as long as they say the same', () => {
+describe('SlotMapCache', () => {
+  it('returns the same slot map object until its contents change', () => {
     const ring = new FakeRing();
     const maps = new SlotMaps(ring);
     const first = maps.current();
@@ -45,7 +45,7 @@ describe('the slot maps of a node', () => {
     expect(maps.ofSelf()).to.equal(maps.ofSelf());
 
     ring.states[0] = 'down';
-    expect(maps.current(), 'nobody has told of it').to.equal(first);
+    expect(maps.current(), 'no change has been signalled yet').to.equal(first);
     ring.changed();
     const moved = maps.current();
     const [down] = moved.members.flatMap(({ id }, index) => (id === memberId(0) ? [index] : []));
@@ -57,7 +57,7 @@ describe('the slot maps of a node', () => {
     expect(maps.current()).to.deep.equal(first);
   });
 
-  it('follow the layout that is read from', () => {
+  it('rebuilds the slot map when the read layout changes', () => {
     const ring = new FakeRing();
     const maps = new SlotMaps(ring);
     const slots = maps.ofSelf();
@@ -65,6 +65,6 @@ describe('the slot maps of a node', () => {
     ring.reading = { ...firstLayout(alike(1), 8, 1), version: 2 };
     ring.changed();
     expect(maps.current().version).to.equal(2);
-    expect(maps.ofSelf().nextFrom(0), 'it owns nothing any more').to.equal(slotCount);
+    expect(maps.ofSelf().nextFrom(0), 'the node no longer owns any slots').to.equal(slotCount);
   });
 });

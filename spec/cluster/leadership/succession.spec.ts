@@ -22,20 +22,22 @@ interface Member {
   readonly underWay: UnderWay;
 }
 
-/** The turn that the members are in: how long it has taken, and how often they have shown life. */
+/**
+ * Controls a test: `ms` is the injected stall time, and `heartbeats` counts the heartbeats sent.
+ */
 interface LongTurn {
   ms: number;
   lifeSigns: number;
-  /** The member that is far from the others. */
+  /** The member with high latency to the others. */
   remote?: string | undefined;
-  /** The member that has to catch up after its start. */
+  /** The member that must catch up after startup. */
   behind?: string | undefined;
-  /** The member of the first release, and whether it sees the others. */
+  /** The member running release 5394cea, and whether it sees the others as up. */
   older?: string | undefined;
   olderSees?: boolean;
 }
 
-/** Members that have taken over, and hear each other at once. */
+/** Starts three members on a 1 ms network and waits until they have acquired leadership. */
 async function members(
   time: VirtualTime,
   turn: LongTurn = { ms: 0, lifeSigns: 0 },
@@ -102,11 +104,11 @@ async function members(
   return all;
 }
 
-describe('a node that stops', () => {
-  it('goes once no member waits for an answer of it', async () => {
+describe('leadership during shutdown', () => {
+  it('shuts down only when no member is waiting for a reply from the node', async () => {
     const time = new VirtualTime(1);
     const [a, b] = [...(await members(time)).values()] as [Member, Member];
-    // Asked of `a` before it stops; the answer is still on its way.
+    // A request sent to `a` before it stops, whose reply is still in flight.
     const asked = b.underWay.begin();
     let hasGone = false;
     void a.succession.stop().then(() => {
@@ -119,24 +121,24 @@ describe('a node that stops', () => {
     expect(hasGone).to.equal(true);
   });
 
-  it('coordinates what it has begun, for itself too, until the others turn to the next owner', async () => {
+  it('keeps coordinating in-flight writes until peers switch to the next owner', async () => {
     const time = new VirtualTime(1);
     const [a, b] = [...(await members(time)).values()] as [Member, Member];
     const begun = a.underWay.begin();
     const stopped = a.succession.stop();
     await time.advance(100);
     expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([true, true]);
-    expect(a.succession.isServing, 'nothing new begins there').to.equal(false);
+    expect(a.succession.isServing, 'the node starts no new writes').to.equal(false);
     begun.end();
     await time.run(stopped);
     expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([false, false]);
   });
 });
 
-describe('a node that stood still', () => {
+describe('leadership after a process pause', () => {
   const standstillMs = 900;
 
-  /** `a` is about to take over again, and waits for what `b` has begun. */
+  /** Stalls `a`, then leaves it reacquiring leadership, blocked on an in-flight write at `b`. */
   const beforeTakingOver = async (time: VirtualTime, turn: LongTurn) => {
     const [a, b, c] = [...(await members(time, turn, ['a'])).values()] as [Member, Member, Member];
     const begun = b.underWay.begin();
@@ -145,11 +147,11 @@ describe('a node that stood still', () => {
     return { a, b, c, begun };
   };
 
-  it('begins anew if it stands still once more while it takes over', async () => {
+  it('restarts leadership acquisition if the node stalls again during it', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const { a, c, begun } = await beforeTakingOver(time, turn);
-    // `c` has given way, and sends its writes to `a` until that has stood still.
+    // `c` has yielded, and routes its writes to `a` until `a` stalls.
     const kept = c.underWay.watch(a.succession.run(() => 'decided'));
     turn.ms += standstillMs;
     const begunElsewhere = c.underWay.begin();
@@ -165,7 +167,7 @@ describe('a node that stood still', () => {
     expect(a.succession.isActing).to.equal(true);
   });
 
-  it('lends its keys no more, though what it began before it handed over needs them', async () => {
+  it('stops granting leases after a stall, even if draining operations need them', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn, ['a'])).values()] as [Member];
@@ -177,7 +179,7 @@ describe('a node that stood still', () => {
     expect(a.succession.isLending).to.equal(false);
   });
 
-  it('is counted on by no member if it stops while it takes over', async () => {
+  it('is not treated as a coordinator if it shuts down while acquiring leadership', async () => {
     const time = new VirtualTime(1);
     const { a, b, begun } = await beforeTakingOver(time, { ms: 0, lifeSigns: 0 });
     const stopped = a.succession.stop();
@@ -188,8 +190,8 @@ describe('a node that stood still', () => {
   });
 });
 
-describe('a node in a long turn', () => {
-  it('has stood still only if it has shown no life', async () => {
+describe('leadership during a long event-loop tick', () => {
+  it('treats a long tick as a stall only if no heartbeats were sent', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn)).values()] as [Member];
@@ -201,7 +203,7 @@ describe('a node in a long turn', () => {
     expect(a.succession.hasCeasedSince(beganAtMs)).to.equal(true);
   });
 
-  it('shows no life while it only lacks processor time', async () => {
+  it('sends no heartbeats when the node is merely starved of CPU', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn)).values()] as [Member];
@@ -214,10 +216,10 @@ describe('a node in a long turn', () => {
   });
 });
 
-describe('a node that starts behind the others', () => {
+describe('leadership of a node that must catch up after startup', () => {
   const state = ([a, b]: readonly [Member, Member]) => [a.succession.isActing, b.terms.acts(0)];
 
-  it('serves at once, and decides when it has caught up', async () => {
+  it('serves immediately but coordinates only after catching up', async () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
     const both = [...(await members(time, turn)).values()] as [Member, Member];
@@ -230,7 +232,7 @@ describe('a node that starts behind the others', () => {
     expect(state(both)).to.deep.equal([true, true]);
   });
 
-  it('decides as soon as another one does not', async () => {
+  it('starts coordinating before it has caught up if another member steps down', async () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
     const all = [...(await members(time, turn)).values()] as [Member, Member, Member];
@@ -241,8 +243,8 @@ describe('a node that starts behind the others', () => {
   });
 });
 
-describe('a node that is far from the others', () => {
-  it('leaves its keys to them while it is', async () => {
+describe('leadership of a remote node', () => {
+  it('steps down while its latency to the other members is high', async () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, remote: 'a' };
     const [a, b] = [...(await members(time, turn)).values()] as [Member, Member];
@@ -255,8 +257,8 @@ describe('a node that is far from the others', () => {
   });
 });
 
-describe('a node that lacks processor time', () => {
-  /** Each standstill is too short to be taken for down. */
+describe('leadership of a CPU-starved node', () => {
+  /** Injects stalls that are each too short for peers to mark the node down. */
   const starve = async (time: VirtualTime, turn: LongTurn, times: number): Promise<void> => {
     for (let standstill = 0; standstill < times; standstill += 1) {
       turn.ms += 450;
@@ -264,22 +266,19 @@ describe('a node that lacks processor time', () => {
     }
   };
 
-  it('leaves its keys to the others until it has time again', async () => {
+  it('steps down until it gets enough CPU time again', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
     await starve(time, turn, 1);
-    expect([a.succession.isActing, b.terms.acts(0)], 'after one standstill').to.deep.equal([
-      true,
-      true,
-    ]);
+    expect([a.succession.isActing, b.terms.acts(0)], 'after one stall').to.deep.equal([true, true]);
     await starve(time, turn, 3);
     expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([false, false]);
     await time.advance(3000);
     expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([true, true]);
   });
 
-  it('does so after six standstills at the latest, whatever chance says', async () => {
+  it('steps down after at most six stalls, for any random seed', async () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       const time = new VirtualTime(seed);
       const turn = { ms: 0, lifeSigns: 0 };
@@ -289,7 +288,7 @@ describe('a node that lacks processor time', () => {
     }
   });
 
-  it('coordinates what it has begun until it leaves them', async () => {
+  it('finishes its in-flight writes before stepping down', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
@@ -303,7 +302,7 @@ describe('a node that lacks processor time', () => {
     expect(state()).to.deep.equal([false, false, false]);
   });
 
-  it('decides nothing any more that it had begun before, or while it left them', async () => {
+  it('invalidates requests that started before or during the step-down', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
@@ -318,7 +317,7 @@ describe('a node that lacks processor time', () => {
     expect(a.succession.hasCeasedSince(lateMs)).to.equal(true);
   });
 
-  it('keeps its keys if they have no other owner', async () => {
+  it('keeps coordinating if its keys have no other owner', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn, ['a'], 1)).values()] as [Member];
@@ -326,7 +325,7 @@ describe('a node that lacks processor time', () => {
     expect(a.succession.isActing).to.equal(true);
   });
 
-  it('is the only one that does so if all lack it', async () => {
+  it('lets only one member step down when all are starved', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const all = [...(await members(time, turn)).values()];
@@ -339,8 +338,8 @@ describe('a node that lacks processor time', () => {
   });
 });
 
-describe('a node beside a member of the first release', () => {
-  it('takes over once that sees it', async () => {
+describe('leadership with a member running release 5394cea', () => {
+  it('acquires leadership only once the legacy member sees the node as up', async () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
     const [a] = [...(await members(time, turn)).values()] as [Member];
@@ -353,7 +352,7 @@ describe('a node beside a member of the first release', () => {
     expect(a.succession.isActing).to.equal(true);
   });
 
-  it('is seen by it once no decision is under way in its stead', async () => {
+  it('answers a legacy member only after the writes coordinated in its place have finished', async () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
     const [, b] = [...(await members(time, turn)).values()] as [Member, Member];

@@ -5,7 +5,7 @@ import { Addresses } from '../../../lib/cluster/membership/addresses.ts';
 const at = { name: 'a', host: 'h1', port: 1, peerPort: 2 };
 const moved = { name: 'a', host: 'h2', port: 3, peerPort: 4 };
 
-describe('where a member is', () => {
+describe('MemberAddresses', () => {
   let members: readonly Member[];
   let stored: number;
   let addresses: Addresses;
@@ -28,12 +28,12 @@ describe('where a member is', () => {
     });
   });
 
-  it('is what it says itself, but its zone and weight are those of the layout', () => {
+  it("accepts a member's announced address but keeps the layout's zone and weight", () => {
     addresses.hear('a', { ...moved, ...{ zone: 'east', weight: 9 } });
     expect(addresses.of('a')).to.deep.equal({ id: 'a', ...moved, zone: 'west', weight: 5 });
   });
 
-  it('is stored only when it is news, and never of a stranger', () => {
+  it('stores only changed addresses and ignores non-members', () => {
     addresses.hear('a', at);
     addresses.hear('stranger', moved);
     expect(stored).to.equal(0);
@@ -42,12 +42,12 @@ describe('where a member is', () => {
     expect(stored).to.equal(1);
   });
 
-  it('is where it was if it says no host', () => {
+  it('keeps the known host when an announcement has none', () => {
     addresses.hear('a', { ...moved, host: '' });
     expect(addresses.of('a')?.host).to.equal('h1');
   });
 
-  it('is not believed while two processes run as it', () => {
+  it("ignores announcements while two processes share a member's ID", () => {
     addresses.distrust('a');
     addresses.hear('a', moved);
     expect(addresses.of('a')?.host).to.equal('h1');
@@ -56,7 +56,7 @@ describe('where a member is', () => {
     expect(addresses.of('a')?.host).to.equal('h2');
   });
 
-  it('is free for another node once no layout has the member', () => {
+  it('frees the address of a member that is no longer in any layout', () => {
     expect(addresses.memberAt({ host: 'h1', port: 2 })?.id).to.equal('a');
     expect(addresses.memberAt({ host: 'h3', port: 2 })).to.equal(undefined);
     expect(addresses.memberAt(undefined)).to.equal(undefined);

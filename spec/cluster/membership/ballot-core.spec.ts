@@ -1,4 +1,7 @@
-/** At most one value is chosen, whatever gets lost, comes twice or late, or dies. */
+/**
+ * Tests that Paxos chooses at most one value despite crashes and lost, duplicated or delayed
+ * messages.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
@@ -22,12 +25,15 @@ interface Message {
   readonly deliver: () => void;
 }
 
-/** Nodes that are proposer and acceptor at once; acceptors' states are on disks. */
+/**
+ * A model cluster in which every node is both proposer and acceptor. Acceptor state survives
+ * crashes.
+ */
 class Parliament {
   readonly nodes: readonly string[];
   readonly acceptors = new Map<string, Acceptor<string>>();
   readonly proposers = new Map<string, Core>();
-  /** Those that have accepted, by ballot and value. */
+  /** The acceptors that voted for each ballot and value. */
   readonly #accepted = new Map<string, Set<string>>();
   readonly chosen = new Set<string>();
   messages: Message[] = [];
@@ -41,7 +47,7 @@ class Parliament {
     return this.acceptors.get(node) ?? freshAcceptor;
   }
 
-  /** Its own promise first, as the shell does. */
+  /** Starts a ballot. Like the real proposer, it obtains its own promise first. */
   propose(node: string, value: string): void {
     const round = this.acceptor(node).promised.round + 1;
     const core: Core = new ProposerCore(this.nodes.length, { round, node }, value);
@@ -73,7 +79,7 @@ class Parliament {
     else this.#send(core, core.ballot.node, () => this.#step(core, answer));
   }
 
-  /** An answer reaches the proposer, if it is still the one that asked. */
+  /** Delivers a reply, unless the proposer has since crashed or started another ballot. */
   #step(core: Core, answer: () => void): void {
     if (this.proposers.get(core.ballot.node) !== core) return;
     const { isAccepting } = core;
@@ -122,7 +128,7 @@ class Parliament {
   }
 }
 
-/** What happens, with weights. */
+/** Weighted random events. */
 const events = fc.oneof(
   { weight: 20, arbitrary: fc.record({ what: fc.constant('deliver' as const), at: fc.nat(999) }) },
   { weight: 3, arbitrary: fc.record({ what: fc.constant('repeat' as const), at: fc.nat(999) }) },
@@ -136,8 +142,8 @@ const ballots: fc.Arbitrary<Ballot> = fc.record({
   node: fc.constantFrom('a'.repeat(40), 'b'.repeat(40), 'c'.repeat(40)),
 });
 
-describe('the core of a ballot', () => {
-  it('has at most one value chosen, by any interleaving', () => {
+describe('single-decree Paxos', () => {
+  it('chooses at most one value under any interleaving', () => {
     let decisions = 0;
     fc.assert(
       fc.property(
@@ -161,7 +167,7 @@ describe('the core of a ballot', () => {
     expect(decisions).to.be.above(200);
   });
 
-  it('comes to what was chosen, or to a decision, once nothing is in its way', () => {
+  it('reaches a decision once faults stop, and preserves any value already chosen', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 5 }),
@@ -192,7 +198,7 @@ describe('the core of a ballot', () => {
     );
   });
 
-  it('orders ballots totally, above none', () => {
+  it('orders ballots totally, with noBallot lowest', () => {
     fc.assert(
       fc.property(ballots, ballots, (a, b) => {
         const isSame = a.round === b.round && a.node === b.node;
@@ -202,7 +208,7 @@ describe('the core of a ballot', () => {
     );
   });
 
-  it('takes an acceptance for a promise as well', () => {
+  it('treats accepting a ballot as also promising it', () => {
     const [low, high] = [1, 2].map((round) => ({ round, node: 'a'.repeat(40) })) as [
       Ballot,
       Ballot,

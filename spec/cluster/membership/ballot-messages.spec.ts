@@ -1,4 +1,4 @@
-/** What members say in a ballot, as bytes that may come from anywhere. */
+/** Tests the Paxos message codecs, including malformed input. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -72,18 +72,18 @@ const states: fc.Arbitrary<BallotState> = fc.record({
 });
 
 const codecs = [
-  ['a request', requests, encodeRequest, decodeRequest],
-  ['an answer', answers, encodeAnswer, decodeAnswer],
-  ['what is kept', states, encodeState, decodeState],
+  ['request', requests, encodeRequest, decodeRequest],
+  ['reply', answers, encodeAnswer, decodeAnswer],
+  ['acceptor state', states, encodeState, decodeState],
 ] as const;
 
 for (const [name, arbitrary, encode, decode] of codecs) {
-  describe(`${name} of a ballot`, () => {
-    // The rows of the table differ in their type, not in what is asked of them.
+  describe(`Paxos ${name} encoding`, () => {
+    // The codecs have different value types but must pass the same tests.
     const values = arbitrary as fc.Arbitrary<never>;
     const write = encode as (value: never) => Buffer;
 
-    it('survives its encoding', () => {
+    it('round-trips any value', () => {
       fc.assert(
         fc.property(values, (value) => {
           expect(decode(write(value))).to.deep.equal(value);
@@ -91,7 +91,7 @@ for (const [name, arbitrary, encode, decode] of codecs) {
       );
     });
 
-    it('shares no memory with the bytes', () => {
+    it('returns a value that does not reference the input buffer', () => {
       fc.assert(
         fc.property(values, (value) => {
           const bytes = write(value);
@@ -102,7 +102,7 @@ for (const [name, arbitrary, encode, decode] of codecs) {
       );
     });
 
-    it('is refused when it is cut short, and read or refused whatever its bytes are', () => {
+    it('rejects truncated input and throws only CodecError for corrupt input', () => {
       fc.assert(
         fc.property(values, fc.nat(), fc.nat(255), (value, at, byte) => {
           const bytes = write(value);

@@ -1,14 +1,14 @@
-/** The members of a ring agree on its next layout, whatever happens to them meanwhile. */
+/** Tests agreement on the next layout under crashes, network partitions and competing proposals. */
 import { expect } from 'chai';
 import { nothing } from '../../../lib/base/later.ts';
 import { IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import { Parliament, proposalOf, type Voter, type Parliament as World } from './voters.ts';
 
 const lost = 'ERR another change is in progress';
-/** What a node knows of its ring. */
+/** The rows in which a node stores its identity and ring. */
 const memory = ['node', 'identity', 'identity-1', 'ring-0', 'ring-1'];
 
-describe('a ballot on the next layout', () => {
+describe('LayoutConsensus', () => {
   let world: World;
 
   async function open(count: number, seed = 1): Promise<readonly Voter[]> {
@@ -32,7 +32,7 @@ describe('a ballot on the next layout', () => {
   }
 
   for (const count of [1, 2, 3, 5]) {
-    it(`is won by the only proposal among ${count}, and all hear of it`, async () => {
+    it(`adopts an uncontested proposal on every member of a ring of ${count}`, async () => {
       const voters = await open(count);
       for (const [index, voter] of voters.entries()) {
         const outcome = voter.propose(proposalOf(voter.layout, 10 + index));
@@ -45,7 +45,7 @@ describe('a ballot on the next layout', () => {
     });
   }
 
-  it('has one outcome where two propose at the same moment', async () => {
+  it('chooses exactly one of two concurrent proposals', async () => {
     let contested = 0;
     for (let seed = 1; seed <= 30; seed += 1) {
       const [a, b] = (await open(3, seed)) as readonly [Voter, Voter];
@@ -65,14 +65,14 @@ describe('a ballot on the next layout', () => {
     expect(contested).to.be.above(0);
   });
 
-  it('is one at a time at a node', async () => {
+  it('rejects a second concurrent proposal on the same node', async () => {
     const [a] = (await open(3)) as readonly [Voter];
     const first = a.propose(proposalOf(a.layout, 10));
     expect(await world.time.run(a.propose(proposalOf(a.layout, 20)))).to.equal(lost);
     expect(await world.time.run(first)).to.equal('OK');
   });
 
-  it('is refused while two layouts are active, here or at the others', async () => {
+  it('rejects a proposal while the proposer or a majority is in a layout change', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     a.isBusy = true;
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal(lost);
@@ -83,7 +83,7 @@ describe('a ballot on the next layout', () => {
     expect(versions()).to.deep.equal([2, 2, 2]);
   });
 
-  it('is refused without a majority, at once, and has not happened', async () => {
+  it('fails promptly and changes nothing when no majority is reachable', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     b.crash('process');
     c.crash('process');
@@ -98,7 +98,7 @@ describe('a ballot on the next layout', () => {
     expect(versions()).to.deep.equal([1, 1, 1]);
   });
 
-  it('goes on in one half of a split, and never in the other', async () => {
+  it('makes progress only on the majority side of a network partition', async () => {
     const [a, b, c, d, e] = (await open(5)) as readonly Voter[] as [
       Voter,
       Voter,
@@ -122,7 +122,7 @@ describe('a ballot on the next layout', () => {
     expectOneOutcome();
   });
 
-  it('brings a member up to date that has not heard of the layout before', async () => {
+  it('updates a member that missed the previous layout so that it can vote', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     c.crash('process');
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal('OK');
@@ -138,7 +138,7 @@ describe('a ballot on the next layout', () => {
     expect(c.layout.version).to.equal(3);
   });
 
-  it('is refused where a majority lacks the present layout and does not learn it', async () => {
+  it('fails when too few members have the current layout', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     c.crash('process');
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal('OK');
@@ -150,7 +150,7 @@ describe('a ballot on the next layout', () => {
     expect(text).to.match(/^CLUSTERDOWN need 2 of 3 .* have not heard of the present layout/);
   });
 
-  it('is for members only', async () => {
+  it('rejects a proposal from a non-member', async () => {
     const [a, b] = (await open(3)) as readonly [Voter, Voter];
     b.layout = { ...b.layout, version: 9 };
     for (const voter of world.voters) {
@@ -164,7 +164,7 @@ describe('a ballot on the next layout', () => {
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal(text);
   });
 
-  it('is completed by a member that accepted, when the proposer dies before it says so', async () => {
+  it('lets an acceptor complete a ballot after the proposer crashes', async () => {
     let completed = 0;
     for (let seed = 1; seed <= 20; seed += 1) {
       const [a, b, c] = (await open(3, seed)) as readonly [Voter, Voter, Voter];
@@ -187,7 +187,7 @@ describe('a ballot on the next layout', () => {
     expect(completed).to.be.within(1, 19);
   });
 
-  it('is uncertain where some may have accepted and no majority is left', async () => {
+  it('reports UNCERTAIN if the majority is lost after some members may have accepted', async () => {
     let uncertain = 0;
     for (let seed = 1; seed <= 30; seed += 1) {
       const [a, b, c] = (await open(3, seed)) as readonly [Voter, Voter, Voter];
@@ -209,7 +209,7 @@ describe('a ballot on the next layout', () => {
     expect(uncertain).to.be.above(0);
   });
 
-  it('is remembered by a member that has voted, though it forgot the decision', async () => {
+  it('recovers a decision from the vote of a member that lost its ring table', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     c.crash('process');
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal('OK');
@@ -225,7 +225,7 @@ describe('a ballot on the next layout', () => {
     expect(c.layout.weights[0]).to.equal(10);
   });
 
-  it('is not held again by a member that has voted on a later one, though it forgot both', async () => {
+  it('does not reopen a version on a member that has voted on a later one', async () => {
     const [a, b, c] = (await open(3)) as readonly [Voter, Voter, Voter];
     c.crash('process');
     for (const weight of [10, 20]) {
@@ -245,7 +245,7 @@ describe('a ballot on the next layout', () => {
     expectOneOutcome();
   });
 
-  it('is never voted in by a node that cannot read what it promised', async () => {
+  it('refuses to start when both copies of the acceptor state are corrupt', async () => {
     const [a] = (await open(3)) as readonly [Voter];
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal('OK');
     await world.time.advance(50);
@@ -266,7 +266,7 @@ describe('a ballot on the next layout', () => {
     expect(String(error)).to.match(/ballot of this node is damaged/);
   });
 
-  it('has one outcome in any storm of proposals, splits and power cuts', async () => {
+  it('chooses one layout per version under random proposals, partitions and power failures', async () => {
     let decisions = 0;
     for (let seed = 1; seed <= 40; seed += 1) {
       const count = 2 + (seed % 4);
@@ -314,7 +314,7 @@ describe('a ballot on the next layout', () => {
     expect(decisions).to.be.above(100);
   });
 
-  it('stops with nothing left running', async () => {
+  it('leaves no timers running after it is stopped', async () => {
     const [a] = (await open(3)) as readonly [Voter];
     const outcome = a.propose(proposalOf(a.layout, 10));
     for (const voter of world.voters) voter.ballots?.stop();

@@ -110,7 +110,7 @@ describe('bootstrap with DNS names', () => {
     await expectOneRing(sites);
   });
 
-  it('creates no second ring while the first is known only to its founder', async () => {
+  it('creates no second ring while the first is known only to its creator', async () => {
     answer(() => 'abc');
     const first = start('abc', expecting);
     while (!first.some((site) => site.belonging)) await world.time.advance(0.05);

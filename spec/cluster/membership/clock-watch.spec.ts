@@ -1,4 +1,4 @@
-/** Which clock of several is wrong, and what its node does about it. */
+/** Tests how a node detects that its clock is wrong, and how it reacts. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
@@ -10,7 +10,7 @@ import { LogBook } from '../../support/logs.ts';
 
 const monthMs = 30 * 86_400_000;
 
-describe('the clocks of a ring', () => {
+describe('ClockSkewMonitor', () => {
   let log: LogBook;
   let watch: ClockWatch;
 
@@ -19,7 +19,7 @@ describe('the clocks of a ring', () => {
     watch = new ClockWatch(log);
   });
 
-  it('are right where most of them are, however wrong the others', () => {
+  it('treats the majority of clocks as correct, however wrong the rest are', () => {
     const clocks = fc.record({
       right: fc.array(fc.integer({ min: -400, max: 400 }), { minLength: 2, maxLength: 9 }),
       wrong: fc.array(fc.integer({ min: -monthMs, max: monthMs }), { maxLength: 8 }),
@@ -38,7 +38,7 @@ describe('the clocks of a ring', () => {
     );
   });
 
-  it('stop writes at the node whose clock is wrong, until it is right', () => {
+  it('rejects writes on a node with a skewed clock until it is corrected', () => {
     watch.look([monthMs, monthMs]);
     watch.look([monthMs, monthMs]);
     expect(watch.refusal).to.deep.equal({
@@ -51,12 +51,15 @@ describe('the clocks of a ring', () => {
     expect(watch.refusal?.text, 'set too far back').to.include('5 s behind');
     expect(log.lines).to.have.length(1);
     watch.look([monthMs]);
-    expect(watch.refusal, 'one that is left does not make it right').to.not.equal(undefined);
+    expect(
+      watch.refusal,
+      'a single remaining peer that disagrees does not clear the error',
+    ).to.not.equal(undefined);
     watch.look([3, -3]);
     expect(watch.refusal).to.equal(undefined);
   });
 
-  it('stop nothing where there are two, and both nodes warn once', () => {
+  it('warns once but keeps accepting writes when the clocks of two nodes disagree', () => {
     for (const offsetMs of [monthMs, monthMs, -monthMs]) watch.look([offsetMs]);
     expect([watch.refusal, log.lines.length]).to.deep.equal([undefined, 1]);
   });

@@ -4,7 +4,7 @@ import { DiskMemory } from '../../../lib/cluster/membership/disk-memory.ts';
 const peer = 'a';
 const minuteMs = 60_000;
 
-/** A process that syncs ten batches a second, heard once a second. */
+/** Simulates a process that syncs ten batches and sends one ping per second. */
 function live(memory: DiskMemory, nonce: number, opened: number, fromMs: number, forMs: number) {
   let synced = 0;
   for (let atMs = fromMs; atMs < fromMs + forMs; atMs += 1000) {
@@ -14,8 +14,8 @@ function live(memory: DiskMemory, nonce: number, opened: number, fromMs: number,
   return synced;
 }
 
-describe('the memory of disks', () => {
-  it('accepts a process that goes on where the last one ended, or lacks a moment', () => {
+describe('DiskRollbackDetector', () => {
+  it('accepts a restarted process that lost at most a few seconds of writes', () => {
     const memory = new DiskMemory();
     const last = live(memory, 1, 0, 0, 5 * minuteMs);
     memory.gone(peer, 0);
@@ -25,7 +25,7 @@ describe('the memory of disks', () => {
     expect(memory.accepts(peer, lacking, false, 8 * minuteMs)).to.equal(true);
   });
 
-  it('refuses a disk that lacks minutes, until its node fills itself anew', () => {
+  it('rejects a disk that was rolled back by minutes until the node rebuilds', () => {
     const memory = new DiskMemory();
     const last = live(memory, 1, 0, 0, 10 * minuteMs);
     memory.gone(peer, 0);
@@ -38,7 +38,7 @@ describe('the memory of disks', () => {
     );
   });
 
-  it('refuses the same copy again right after its node has filled itself', () => {
+  it('rejects the same stale copy if it is restored again after a rebuild', () => {
     const memory = new DiskMemory();
     const opened = live(memory, 1, 0, 0, 10 * minuteMs) / 2;
     memory.gone(peer, 0);
@@ -51,7 +51,7 @@ describe('the memory of disks', () => {
     expect(memory.accepts(peer, filled, false, nowMs)).to.equal(true);
   });
 
-  it('knows what a process began with from when that has synced anything', () => {
+  it('treats the batches found at startup as durable once the process has synced', () => {
     for (const synced of [0, 1001]) {
       const memory = new DiskMemory();
       memory.accepts(peer, { nonce: 1, opened: 1000, synced: 0 }, false, 0);
@@ -62,7 +62,7 @@ describe('the memory of disks', () => {
     }
   });
 
-  it('takes no ping that was sent before its link ended for a sign of life', () => {
+  it('does not treat a ping sent before a disconnect as proof that the process is alive', () => {
     for (const [sentAfterMs, lives] of [
       [9 * minuteMs, false],
       [11 * minuteMs, true],
@@ -77,7 +77,7 @@ describe('the memory of disks', () => {
     }
   });
 
-  it('leaves a copy that runs beside the original to others', () => {
+  it('does not report a rollback for a clone that runs alongside the original', () => {
     const memory = new DiskMemory();
     live(memory, 1, 0, 0, 10 * minuteMs);
     const copy = { nonce: 2, opened: 10, synced: 0 };

@@ -1,4 +1,7 @@
-/** How nodes come to their ring: founded once, kept for ever, and refused rather than guessed. */
+/**
+ * Tests that a ring is created once and survives restarts, and that startup fails if its identity
+ * is lost.
+ */
 import { expect } from 'chai';
 import { realSystem } from '../../../lib/base/runtime/system.ts';
 import {
@@ -20,7 +23,7 @@ const { hashes } = realSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
 const noneAlone = { key: aloneKey, row: undefined, previous: undefined };
 
-/** What all members must agree on. */
+/** Hashes the identity and layout fields on which all members must agree. */
 function agreed({ identity, layout }: RingState): string {
   const shared = encodeIdentity({ ...identity, nodeId: Buffer.alloc(nodeIdBytes) });
   return hashes.sha256(Buffer.concat([shared, encodeLayout(layout)])).toString('hex');
@@ -52,7 +55,7 @@ describe('a node without seeds', () => {
     return String(site.error);
   }
 
-  it('founds a ring of its own, once: a restart, even after a power cut, finds it', async () => {
+  it('creates a single-node ring once and finds it again after a crash or power failure', async () => {
     site.start();
     const [founded] = await world.settled(site);
     expect(founded?.identity).to.include(settings);
@@ -65,7 +68,7 @@ describe('a node without seeds', () => {
     }
   });
 
-  it('makes another node and another ring key in every directory', async () => {
+  it('generates a different node ID and ring key for each data directory', async () => {
     const [one, other] = world.sites('d', 'e') as [Site, Site];
     one.start();
     other.start();
@@ -85,7 +88,7 @@ describe('a node without seeds', () => {
     expect(String(site.error)).to.match(/partitions is 128 .* founded with 64/);
   });
 
-  it('keeps its ring when it is given seeds later: they are only more addresses', async () => {
+  it('keeps its existing ring when seeds are configured later', async () => {
     site.start();
     const founded = await world.settled(site);
     site.crash('process');
@@ -93,7 +96,7 @@ describe('a node without seeds', () => {
     expect(await world.settled(site)).to.deep.equal(founded);
   });
 
-  it('refuses to start where there are records without an identity', async () => {
+  it('refuses to start if it has records but no identity', async () => {
     site.start();
     await world.settled(site);
     const { store } = site;
@@ -106,7 +109,7 @@ describe('a node without seeds', () => {
     expect(await refusal()).to.match(/has records but no readable identity/);
   });
 
-  it('has a spare identity for what is left of a storage, as long as it is alone', async () => {
+  it('recovers a single-node identity from the backup file with salvage enabled', async () => {
     site.start();
     const [founded] = await world.settled(site);
     site.crash('process');
@@ -117,7 +120,7 @@ describe('a node without seeds', () => {
     expect(await world.settled(site)).to.deep.equal([founded]);
   });
 
-  it('refuses to start where all copies of its identity are damaged', async () => {
+  it('refuses to start if every copy of its identity is corrupt', async () => {
     site.start();
     await world.settled(site);
     site.crash('process');
@@ -127,7 +130,7 @@ describe('a node without seeds', () => {
     expect(await refusal()).to.match(/identity of this node is damaged/);
   });
 
-  it('is the same one after all that it knew of its ring was damaged or lost', async () => {
+  it('keeps its identity after its ring metadata rows are corrupted or deleted', async () => {
     site.start();
     const [founded] = await world.settled(site);
     const facts = ['identity', 'identity-1', 'node', ...ringNames];
@@ -143,7 +146,7 @@ describe('a node without seeds', () => {
     expect(site.said(/it was alone, and goes on alone/)).to.equal(true);
   });
 
-  it('refuses to start where its identity is of a later version', async () => {
+  it('refuses to start if its identity has a newer format', async () => {
     site.start();
     await world.settled(site);
     const later = ['identity', 'identity-1'].map((name) =>
@@ -155,7 +158,7 @@ describe('a node without seeds', () => {
   });
 });
 
-describe('the founding of a ring of several', () => {
+describe('creating a multi-node ring', () => {
   let world: World;
   let a: Site;
   let b: Site;
@@ -173,7 +176,7 @@ describe('the founding of a ring of several', () => {
     return world.settled(a, b, c);
   }
 
-  it('tells a member that has lost its identity how to come back, salvaged or not', async () => {
+  it('explains how to rebuild a member that lost its identity, with or without salvage', async () => {
     await found();
     b.crash('process');
     for (const name of ['identity', 'identity-1']) {
@@ -187,7 +190,7 @@ describe('the founding of a ring of several', () => {
     }
   });
 
-  it('makes one ring of three empty nodes', async () => {
+  it('creates one ring from three empty nodes', async () => {
     const states = await found();
     expectOneRing(states);
     expect(states[0]?.layout).to.include({ version: 1, n: 3, partitions: 64 });
@@ -197,7 +200,7 @@ describe('the founding of a ring of several', () => {
     expect(a.said(/^a member has taken the ring .*"b"/)).to.equal(true);
   });
 
-  it('is remembered: after all have lost power the ring forms again without seeds', async () => {
+  it('re-forms the ring without seeds after all nodes lose power', async () => {
     const before = await found();
     for (const site of [a, b, c]) site.crash('power');
     for (const site of [c, b, a]) site.start();
@@ -212,7 +215,7 @@ describe('the founding of a ring of several', () => {
     }
   });
 
-  it('opens for business at once when it is known, even if all others are down', async () => {
+  it('starts an existing member immediately, even if all other members are down', async () => {
     await found();
     for (const site of [a, b, c]) site.crash('process');
     b.start({ seeds });
@@ -220,7 +223,7 @@ describe('the founding of a ring of several', () => {
     expect(state?.members).to.have.length(3);
   });
 
-  it('waits for a seed that is late, and says so', async () => {
+  it('waits for a late seed and logs the reason', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     await world.time.advance(25_000);
@@ -232,7 +235,7 @@ describe('the founding of a ring of several', () => {
     expectOneRing(await world.settled(a, b, c));
   });
 
-  it('does not happen without a founder', async () => {
+  it('creates no ring unless a node has bootstrap set', async () => {
     for (const site of [a, b, c]) site.start({ seeds });
     await world.time.advance(15_000);
     for (const site of [a, b, c]) {
@@ -241,7 +244,7 @@ describe('the founding of a ring of several', () => {
     }
   });
 
-  it('is done by the smallest id where several would', async () => {
+  it('lets the lowest node ID create the ring when several nodes have bootstrap set', async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const other = new World(seed);
       const sites = other.sites('a', 'b', 'c');
@@ -252,7 +255,7 @@ describe('the founding of a ring of several', () => {
     }
   });
 
-  it('takes in a node once that is seeded by two addresses', async () => {
+  it('adds a node only once when it is listed twice in the seeds', async () => {
     const both = [...seeds, 'b:17000'];
     a.start({ seeds: both, bootstrap: true });
     b.start({ seeds: ['a'] });
@@ -260,7 +263,7 @@ describe('the founding of a ring of several', () => {
     expectOneRing(await world.settled(a, b, c));
   });
 
-  it('makes a ring of one member whose only seed is itself', async () => {
+  it('creates a single-node ring when a node is its own only seed', async () => {
     a.start({ seeds: ['a'], bootstrap: true });
     const before = await world.settled(a);
     expect(before[0]?.members).to.have.length(1);
@@ -270,7 +273,7 @@ describe('the founding of a ring of several', () => {
     expect(after.map(agreed)).to.deep.equal(before.map(agreed));
   });
 
-  it('begins anew when the founder dies before its decision', async () => {
+  it('starts over if the creator crashes before it stores the ring', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     await world.time.advance(2000);
@@ -281,7 +284,7 @@ describe('the founding of a ring of several', () => {
     expectOneRing(await world.settled(a, b, c));
   });
 
-  it('makes one ring whenever the founder or a member loses power', async () => {
+  it('creates exactly one ring when any node loses power during bootstrap', async () => {
     for (let seed = 1; seed <= 60; seed += 1) {
       const other = new World(seed);
       const sites = other.sites('a', 'b', 'c');
@@ -297,7 +300,7 @@ describe('the founding of a ring of several', () => {
     }
   });
 
-  it('is carried on by any member when the founder dies after its decision', async () => {
+  it('lets another member finish the bootstrap if the creator crashes after storing the ring', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     c.start({ seeds });
@@ -310,7 +313,7 @@ describe('the founding of a ring of several', () => {
     expect(b.said(/^a member has taken the ring .*"c"/)).to.equal(true);
   });
 
-  it('hands the ring again to a member that comes back empty under its id', async () => {
+  it('offers the ring again to a member that lost it but kept its node ID', async () => {
     const before = await found();
     const gone = [...removeKept('identity'), ...ringNames.map(removeRow)];
     await world.time.run(c.store?.write(gone));
@@ -323,7 +326,7 @@ describe('the founding of a ring of several', () => {
     expect(b.said(/^a member has taken the ring .*"c"/)).to.equal(true);
   });
 
-  it('waits for a member whose configuration contradicts, and both logs say so', async () => {
+  it('waits for a member with a conflicting configuration, and logs it on both sides', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     c.start({ seeds, settings: { partitions: 128 }, given: ['partitions'] });
@@ -338,7 +341,7 @@ describe('the founding of a ring of several', () => {
     expectOneRing(await world.settled(a, b, c));
   });
 
-  it('takes N, partitions and databases from the founder', async () => {
+  it('takes N and the partition and database counts from the creator', async () => {
     a.start({ seeds, bootstrap: true, settings: { n: 2, partitions: 16, databases: 4 } });
     b.start({ seeds });
     c.start({ seeds });
@@ -347,7 +350,7 @@ describe('the founding of a ring of several', () => {
     expect(states[2]?.identity).to.include({ n: 2, partitions: 16, databases: 4 });
   });
 
-  it('spreads by the weights and zones that members announce', async () => {
+  it('assigns partitions by the weights and zones that members announce', async () => {
     a.start({ seeds, bootstrap: true, facts: { weight: 3, zone: 'x' }, settings: { n: 1 } });
     b.start({ seeds, facts: { zone: 'y' } });
     c.start({ seeds, facts: { zone: 'y' } });
@@ -356,7 +359,7 @@ describe('the founding of a ring of several', () => {
     expect(owned.length).to.be.within(38, 39);
   });
 
-  it('follows a member that has moved', async () => {
+  it('reconnects to a member whose address has changed', async () => {
     await found();
     c.crash('process');
     const moved = { peerPort: 17_999, facts: { port: 7999 } };
@@ -373,7 +376,7 @@ describe('the founding of a ring of several', () => {
     expect(state?.members.find(({ id }) => id === c.id)).to.include({ peerPort: 17_999 });
   });
 
-  it('keeps zone and weight as they were, and says so', async () => {
+  it("keeps a member's weight and logs a warning if it is reconfigured", async () => {
     await found();
     b.crash('process');
     b.start({ facts: { weight: 5 } });
@@ -382,7 +385,7 @@ describe('the founding of a ring of several', () => {
     expect(b.said(/^weight belongs to the layout/)).to.equal(true);
   });
 
-  it('refuses to start where the layout is lost', async () => {
+  it('refuses to start if the stored layout is corrupt or missing', async () => {
     await found();
     b.crash('process');
     for (const name of ringNames) b.disk.flipBit((key) => key.equals(metaKey(name)));
@@ -397,7 +400,7 @@ describe('the founding of a ring of several', () => {
     expect(String(c.error)).to.match(/layout of the ring is missing/);
   });
 
-  it('lets a node that is no longer given seeds have a ring of its own, as another node', async () => {
+  it('creates a single-node ring if a waiting node is restarted without seeds', async () => {
     b.start({ seeds });
     await world.time.advance(2000);
     b.crash('power');
@@ -409,7 +412,7 @@ describe('the founding of a ring of several', () => {
     expect(await world.settled(b)).to.deep.equal([alone]);
   });
 
-  it('stops with nothing left running', async () => {
+  it('leaves no timers running after all nodes stop', async () => {
     await found();
     for (const site of [a, b, c]) await site.stop();
     await world.time.advance(20_000);

@@ -1,4 +1,4 @@
-/** The identity of a node, as stored. */
+/** Tests the stored node identity. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
@@ -14,7 +14,7 @@ import {
 
 const settings: RingSettings = { clusterName: 'carts', partitions: 1024, databases: 16, n: 3 };
 
-describe('an identity', () => {
+describe('node identity', () => {
   const identities = fc.record({
     nodeId: fc.uint8Array({ minLength: nodeIdBytes, maxLength: nodeIdBytes }),
     ringKey: fc.uint8Array({ minLength: ringKeyBytes, maxLength: ringKeyBytes }),
@@ -24,7 +24,7 @@ describe('an identity', () => {
     clusterName: fc.string({ unit: 'grapheme' }),
   });
 
-  it('survives its encoding', () => {
+  it('round-trips an identity through its encoding', () => {
     fc.assert(
       fc.property(identities, (drawn) => {
         const [nodeId, ringKey] = [Buffer.from(drawn.nodeId), Buffer.from(drawn.ringKey)];
@@ -34,12 +34,12 @@ describe('an identity', () => {
     );
   });
 
-  it('is refused when it is cut short', () => {
+  it('rejects a truncated identity', () => {
     expect(() => decodeIdentity(Buffer.alloc(0))).to.throw(IdentityError, 'format none');
     expect(() => decodeIdentity(Buffer.alloc(20, 1))).to.throw(IdentityError);
   });
 
-  it('holds against a directive that was given and says otherwise, and only then', () => {
+  it('rejects a conflicting directive only if it was set explicitly', () => {
     const identity: Identity = {
       ...settings,
       nodeId: Buffer.alloc(nodeIdBytes),

@@ -1,4 +1,4 @@
-/** What nodes that meet say to each other, as bytes that may come from anywhere. */
+/** Tests the codecs for introductions, ring offers and join requests, including malformed input. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -83,7 +83,7 @@ function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
 
-/** Nothing but the errors that name what is wrong. */
+/** True for the error types that a decoder is allowed to throw. */
 function isRefusal(error: unknown): boolean {
   return error instanceof CodecError || error instanceof IdentityError;
 }
@@ -96,12 +96,12 @@ function expectRefusals(decode: (bytes: Buffer) => unknown, bytes: Buffer): void
       expect(isRefusal(error), String(error)).to.equal(true);
       continue;
     }
-    throw new Error(`${length} of ${bytes.length} bytes were taken`);
+    throw new Error(`accepted a message truncated to ${length} of ${bytes.length} bytes`);
   }
 }
 
-describe('an introduction', () => {
-  it('survives its encoding', () => {
+describe('introduction encoding', () => {
+  it('round-trips an introduction', () => {
     fc.assert(
       fc.property(introductions, (said) => {
         expect(decodeIntroduction(encodeIntroduction(said))).to.deep.equal(said);
@@ -109,12 +109,12 @@ describe('an introduction', () => {
     );
   });
 
-  it('is refused when it is cut short', () => {
+  it('rejects a truncated introduction', () => {
     const [said] = fc.sample(introductions, { numRuns: 1, seed: 3 });
     if (said !== undefined) expectRefusals(decodeIntroduction, encodeIntroduction(said));
   });
 
-  it('is refused where a port or a weight cannot be', () => {
+  it('rejects an out-of-range port or weight', () => {
     const sound = { name: '', host: '', port: 1, peerPort: 1, zone: '', weight: 1 };
     for (const wrong of [{ port: 65_536 }, { peerPort: 65_536 }, { weight: 0 }]) {
       const wrongFacts = { ...sound, ...wrong };
@@ -130,8 +130,8 @@ describe('an introduction', () => {
   });
 });
 
-describe('the offer of a ring', () => {
-  it('survives its encoding', () => {
+describe('ring offer encoding', () => {
+  it('round-trips a ring offer', () => {
     fc.assert(
       fc.property(offers, (offer) => {
         expect(decodeOffer(encodeOffer(offer))).to.deep.equal(offer);
@@ -139,12 +139,12 @@ describe('the offer of a ring', () => {
     );
   });
 
-  it('is refused when it is cut short', () => {
+  it('rejects a truncated ring offer', () => {
     const [offer] = fc.sample(offers, { numRuns: 1, seed: 5 });
     if (offer !== undefined) expectRefusals(decodeOffer, encodeOffer(offer));
   });
 
-  it('is taken or refused, whatever byte is changed, and never breaks anything else', () => {
+  it('throws only decoding errors when any byte is corrupted', () => {
     const [offer] = fc.sample(offers, { numRuns: 1, seed: 8 });
     if (offer === undefined) throw new Error('no sample');
     const bytes = encodeOffer(offer);
@@ -163,8 +163,8 @@ describe('the offer of a ring', () => {
   });
 });
 
-describe('a request to join', () => {
-  it('survives its encoding', () => {
+describe('join request encoding', () => {
+  it('round-trips a join request', () => {
     fc.assert(
       fc.property(joins, (request) => {
         expect(decodeJoin(encodeJoin(request))).to.deep.equal(request);
@@ -172,7 +172,7 @@ describe('a request to join', () => {
     );
   });
 
-  it('is refused when it is cut short, or of another format', () => {
+  it('rejects a truncated join request or an unknown format', () => {
     const [request] = fc.sample(joins, { numRuns: 1, seed: 4 });
     if (request === undefined) throw new Error('no sample');
     const bytes = encodeJoin(request);

@@ -1,4 +1,4 @@
-/** How nodes get into a ring that exists, and what becomes of those that may not. */
+/** Tests how nodes join an existing ring and when they are rejected. */
 import { expect } from 'chai';
 import { nothing } from '../../../lib/base/later.ts';
 import { realSystem } from '../../../lib/base/runtime/system.ts';
@@ -17,7 +17,7 @@ const lostDisk =
   'CLUSTERDOWN this node has lost its data: it is a of a ring that exists; start it empty with ' +
   'seeds and --replace-node a';
 
-describe('a node that joins', () => {
+describe('joining a ring', () => {
   let world: World;
   let a: Site;
   let b: Site;
@@ -28,7 +28,7 @@ describe('a node that joins', () => {
     [a, b, c] = world.sites('a', 'b', 'c') as [Site, Site, Site];
   });
 
-  /** A founder, and two that join it. */
+  /** Starts a single-node ring and lets two more nodes join it. */
   async function three(): Promise<void> {
     a.start();
     await world.settled(a);
@@ -37,7 +37,7 @@ describe('a node that joins', () => {
     await world.rest(3, a, b, c);
   }
 
-  /** Until these have taken someone in that member's place. */
+  /** Waits until the given nodes have finished replacing the dead member. */
   async function replaced(dead: string, ...sites: readonly Site[]): Promise<void> {
     await world.until(() =>
       sites.every((site) => site.belonging?.topology.isRemoved(dead) === true),
@@ -49,7 +49,7 @@ describe('a node that joins', () => {
     return site.topology.members.find((member) => member.id === id)?.name;
   }
 
-  it('is let in by a founder that was alone, with all that come close together', async () => {
+  it('admits nodes that ask at about the same time in one layout change', async () => {
     a.start();
     await world.settled(a);
     await world.time.advance(5000);
@@ -64,7 +64,7 @@ describe('a node that joins', () => {
       expect(site.ring.identity.ringKey).to.deep.equal(a.ring.identity.ringKey);
   });
 
-  it('is let in later by any member', async () => {
+  it('admits a node through any member', async () => {
     await three();
     const [d] = world.sites('d') as [Site];
     d.start({ seeds: ['c'], facts: { zone: 'z', weight: 2 } });
@@ -75,7 +75,7 @@ describe('a node that joins', () => {
     await world.until(() => [a, b, c].every((site) => site.membership?.verdict(d.id) === 'up'));
   });
 
-  it('is a member for good: all lose power, and it comes back without seeds', async () => {
+  it('keeps a joined node as a member after a ring-wide power failure, without seeds', async () => {
     await three();
     const before = c.id;
     for (const site of [a, b, c]) site.crash('power');
@@ -85,7 +85,7 @@ describe('a node that joins', () => {
     await world.until(() => b.membership?.verdict(c.id) === 'up');
   });
 
-  it('gets in however often it loses power on the way', async () => {
+  it('admits a node that repeatedly loses power while joining', async () => {
     for (let seed = 1; seed <= 8; seed += 1) {
       world = new World(seed);
       [a, b] = world.sites('a', 'b') as [Site, Site];
@@ -102,7 +102,7 @@ describe('a node that joins', () => {
     }
   });
 
-  it('waits while a member is down that the change would wait for, and says so', async () => {
+  it('delays a join while a member is down, and logs the reason', async () => {
     await three();
     b.crash('process');
     await world.time.advance(3000);
@@ -117,7 +117,7 @@ describe('a node that joins', () => {
     await world.rest(4, a, b, c, d);
   });
 
-  it('takes the place of a dead member whose name it has', async () => {
+  it('replaces a dead member with a new node of the same name', async () => {
     await three();
     const dead = b.id;
     b.wipe();
@@ -129,7 +129,7 @@ describe('a node that joins', () => {
     expect(b.ring.layout.members).to.include(b.id);
   });
 
-  it('takes the place of a dead member that it is told to replace', async () => {
+  it('replaces the dead member named by replace-node', async () => {
     await three();
     const dead = b.id;
     b.crash('power');
@@ -141,7 +141,7 @@ describe('a node that joins', () => {
     expect(d.ring.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'c', 'd']);
   });
 
-  it('is refused the name of a living member, and ends', async () => {
+  it('fails to start a node that has the name of a live member', async () => {
     await three();
     const [d] = world.sites('d') as [Site];
     d.start({ seeds: ['a'], facts: { name: 'b' } });
@@ -151,7 +151,7 @@ describe('a node that joins', () => {
     expect(a.ring.layout.version).to.equal(2);
   });
 
-  it('is refused the place of a living member, and of one that no member knows', async () => {
+  it('refuses to replace a live or unknown member', async () => {
     await three();
     const [d, e] = world.sites('d', 'e') as [Site, Site];
     d.start({ seeds: ['a'], replace: 'b' });
@@ -161,7 +161,7 @@ describe('a node that joins', () => {
     expect(String(e.error)).to.match(/no member is called 'x'/);
   });
 
-  it('is refused with a configuration that contradicts the ring', async () => {
+  it('rejects a node whose configuration conflicts with the ring', async () => {
     await three();
     const [d] = world.sites('d') as [Site];
     d.start({ seeds: ['a'], settings: { partitions: 4 }, given: ['partitions'] });
@@ -170,7 +170,7 @@ describe('a node that joins', () => {
     expect(a.ring.layout.version).to.equal(2);
   });
 
-  it('is refused for ever once it was given up, and says so where it runs', async () => {
+  it('permanently rejects a removed node, which then refuses client requests', async () => {
     await three();
     const dead = b.id;
     b.crash('process');
@@ -185,7 +185,7 @@ describe('a node that joins', () => {
     expect(a.ring.layout.members).not.to.include(dead);
   });
 
-  it('stops with nothing left running', async () => {
+  it('leaves no timers running after all nodes stop', async () => {
     await three();
     for (const site of [a, b, c]) await site.stop();
     await world.time.advance(20_000);
@@ -193,8 +193,8 @@ describe('a node that joins', () => {
   });
 });
 
-describe('a founder with a disk from before others joined it', () => {
-  it('learns from them that it is one of several, and fills itself anew', async () => {
+describe('a node restored from a backup of its original single-node ring', () => {
+  it('learns the current layout from its peers and rebuilds its data', async () => {
     const world = new World(8);
     const [a, b, c, backup] = world.sites('a', 'b', 'c', 'backup') as [Site, Site, Site, Site];
     a.start();
@@ -216,7 +216,7 @@ describe('a founder with a disk from before others joined it', () => {
   });
 });
 
-describe('a founder that has lost its disk', () => {
+describe("a ring's creator that has lost its disk", () => {
   let world: World;
   let a: Site;
   let b: Site;
@@ -232,7 +232,7 @@ describe('a founder that has lost its disk', () => {
     await world.rest(3, a, b, c);
   });
 
-  it('founds another ring, is told so, and refuses everything', async () => {
+  it('creates a new ring, then refuses all requests once its old peers contact it', async () => {
     a.wipe();
     a.start({ facts: { host: 'a' } });
     await world.until(() => a.refusal !== undefined);
@@ -242,7 +242,7 @@ describe('a founder that has lost its disk', () => {
     expect(b.ring.layout.members).to.have.length(3);
   });
 
-  it('comes back into its ring as another node where it is told to', async () => {
+  it('rejoins its old ring under a new ID with replace-node', async () => {
     const dead = a.id;
     a.wipe();
     a.start({ seeds: ['b'], replace: 'a' });
@@ -252,7 +252,7 @@ describe('a founder that has lost its disk', () => {
     expect(a.refusal).to.equal(undefined);
   });
 
-  it('is not taken for one where it was never alone in the ring it has', async () => {
+  it('does not mistake a member of another multi-node ring for a node that lost its disk', async () => {
     const [d, e] = world.sites('d', 'e') as [Site, Site];
     a.wipe();
     d.start();
@@ -266,7 +266,7 @@ describe('a founder that has lost its disk', () => {
   });
 });
 
-describe('an empty node that is told to join', () => {
+describe('DYN.RING JOIN on an empty node', () => {
   let world: World;
   let a: Site;
   let b: Site;
@@ -287,7 +287,7 @@ describe('an empty node that is told to join', () => {
     return site.disk.rows.has(metaKey(name).toString('latin1'));
   }
 
-  it('forgets its ring once it is accepted, and is a member when it starts again', async () => {
+  it('deletes its own ring once accepted and is a member after a restart', async () => {
     const id = b.id;
     const oldKey = b.ring.identity.ringKey;
     expect(await join(b, 'a')).to.equal('OK');
@@ -307,7 +307,7 @@ describe('an empty node that is told to join', () => {
     }
   });
 
-  it('gets in after a power cut at any moment, or is what it was', async () => {
+  it('either joins or keeps its old ring after a power failure at any point', async () => {
     for (let seed = 1; seed <= 10; seed += 1) {
       world = new World(seed);
       [a, b] = world.sites('a', 'b') as [Site, Site];
@@ -329,7 +329,7 @@ describe('an empty node that is told to join', () => {
     }
   });
 
-  it('takes no flush of its own ring along, which would empty the new one', async () => {
+  it('discards its flush timestamps, which would otherwise erase data in the new ring', async () => {
     for (const name of ['flush', 'reclaimed']) {
       await world.time.run(b.store?.write([sealMeta(name, Buffer.alloc(7, 1), hashes.crc32)]));
     }
@@ -337,7 +337,7 @@ describe('an empty node that is told to join', () => {
     expect([hasRow(b, 'flush'), hasRow(b, 'reclaimed')]).to.deep.equal([false, false]);
   });
 
-  it('takes no writes from the moment at which it begins to join, unless it fails', async () => {
+  it('rejects writes once a join starts, and accepts them again if it fails', async () => {
     const failing = join(b, 'x');
     expect(b.refusal).to.equal('LOADING this node is joining a ring');
     expect(await join(b, 'a')).to.equal('ERR this node is joining a ring already');
@@ -347,7 +347,7 @@ describe('an empty node that is told to join', () => {
     expect(b.refusal).to.equal('LOADING this node is joining a ring');
   });
 
-  it('never waits for one that is to join it, however close together both are told', async () => {
+  it('does not deadlock when two nodes are told to join each other', async () => {
     for (let delayMs = 0; delayMs <= 60; delayMs += 5) {
       world = new World(8);
       [a, b] = world.sites('a', 'b') as [Site, Site];
@@ -374,7 +374,7 @@ describe('an empty node that is told to join', () => {
     }
   });
 
-  it('stays in its own ring where it gets seeds later, and says what moves it', async () => {
+  it('stays in its own ring when seeds are added later, and suggests DYN.RING JOIN', async () => {
     await b.stop();
     b.start({ seeds: ['a'] });
     await world.time.advance(5000);
@@ -382,7 +382,7 @@ describe('an empty node that is told to join', () => {
     expect(b.said(/this node stays in its own: DYN.RING JOIN moves an empty one/)).to.equal(true);
   });
 
-  it('is refused if it holds a record', async () => {
+  it('refuses to join if it stores any record', async () => {
     const key = keyOf('k');
     const row = sealRow(key, 1, (target, offset) => target.fill(1, offset), hashes.crc32);
     const tallies = [{ index: tallyLive(0), add: 1 }];
@@ -391,7 +391,7 @@ describe('an empty node that is told to join', () => {
     expect(hasRow(b, 'identity')).to.equal(true);
   });
 
-  it('is refused if it is one of several members', async () => {
+  it('refuses to join if it already belongs to a multi-node ring', async () => {
     const [c] = world.sites('c') as [Site];
     c.start({ seeds: ['b'] });
     await world.rest(2, b, c);
@@ -399,14 +399,14 @@ describe('an empty node that is told to join', () => {
     expect(await join(c, 'a')).to.equal('ERR this node is a member of a ring already');
   });
 
-  it('is refused where no node answers, or only itself', async () => {
+  it('refuses to join an address that is unreachable or is its own', async () => {
     expect(await join(b, 'x')).to.equal('ERR no node of this cluster-name at x:17000');
     expect(await join(b, '127.0.0.1')).to.equal('ERR 127.0.0.1:17000 is this node');
     expect(await join(b, 'b')).to.match(/^ERR /);
     expect(hasRow(b, 'identity')).to.equal(true);
   });
 
-  it('is told why the ring refuses it, and keeps its own', async () => {
+  it('returns the reason for a rejected join and keeps its own ring', async () => {
     b.crash('process');
     b.start({ settings: { partitions: 64 }, given: ['partitions'], facts: { name: 'a' } });
     await world.settled(b);

@@ -1,10 +1,10 @@
-/** Whether a process is the one that came after the process whose marker it found. */
+/** Tests how a peer confirms that a shutdown marker belongs to a node's most recent process. */
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { Nonces } from '../../../lib/cluster/membership/nonces.ts';
 import type { Handler, PeerId, Transport } from '../../../lib/cluster/transport/transport.ts';
 
-/** Two transports of which each answers the other at once, as soon as they are `joined`. */
+/** Two fake transports that answer each other synchronously once `join` is called. */
 class Pair {
   readonly handlers = new Map<PeerId, Map<number, Handler>>();
   readonly #listeners: [PeerId, (peer: PeerId) => void][] = [];
@@ -70,13 +70,13 @@ describe('boot nonces', () => {
     return new Nonces(pair.transport('a', 'b'), nonce, isMember);
   }
 
-  it('are remembered by a peer that knew the process before', () => {
+  it('confirms the nonce of the previous process if the peer saw it', () => {
     peer.note('a', 1);
     pair.join();
     expect(processOfA(2).remembers(1, members).pending).to.equal(false);
   });
 
-  it('are remembered whether or not the peer has heard of the new process already', () => {
+  it('confirms the previous nonce even after the peer has seen the new process', () => {
     peer.note('a', 1);
     peer.note('a', 2);
     peer.note('a', 2);
@@ -84,7 +84,7 @@ describe('boot nonces', () => {
     expect(processOfA(2).remembers(1, members).pending).to.equal(false);
   });
 
-  it('are asked for when a peer comes up', () => {
+  it('asks a peer for confirmation when it connects', () => {
     peer.note('a', 1);
     const remembered = processOfA(2).remembers(1, members);
     expect(remembered.pending).to.equal(true);
@@ -92,20 +92,20 @@ describe('boot nonces', () => {
     expect(remembered.pending).to.equal(false);
   });
 
-  it('of a process that was not the last one are not confirmed', () => {
+  it('does not confirm the nonce of a process older than the previous one', () => {
     peer.note('a', 1);
     peer.note('a', 2);
     pair.join();
     expect(processOfA(3).remembers(1, members).pending).to.equal(true);
   });
 
-  it('are not confirmed by a peer that knows nothing', () => {
+  it('does not confirm a nonce if the peer has no history', () => {
     pair.join();
     expect(processOfA(2).remembers(1, members).pending).to.equal(true);
     expect(processOfA(3).remembers(0, members).pending).to.equal(true);
   });
 
-  it('are not told to strangers, nor noted of them', () => {
+  it('rejects a recall request that is malformed or comes from a non-member', () => {
     peer.note('x', 1);
     const recall = pair.handlers.get('b')?.get(4);
     const ask = (from: PeerId, body: Buffer) => () =>

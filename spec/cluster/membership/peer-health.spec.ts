@@ -1,4 +1,7 @@
-/** Which peers a node takes for up: quick to doubt, quick to trust, fair after it slept itself. */
+/**
+ * Tests the failure detector: fast suspicion, fast recovery and no false alarms after a local
+ * stall.
+ */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { PeerHealth } from '../../../lib/cluster/membership/peer-health.ts';
@@ -7,10 +10,10 @@ import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts'
 import { SimNetwork } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-/** 16 ticks. */
+/** Equivalent to 16 failure detector ticks. */
 const silenceMs = 800;
 
-describe('the judgement of a peer', () => {
+describe('PeerHealthCore', () => {
   function upCore(): PeerHealthCore {
     const core = new PeerHealthCore(silenceMs);
     core.answered();
@@ -22,7 +25,7 @@ describe('the judgement of a peer', () => {
     for (let tick = 0; tick < ticks; tick += 1) core.tick(1, true);
   }
 
-  it('is down until a ping is answered', () => {
+  it('treats a peer as down until it answers a ping', () => {
     const core = new PeerHealthCore(silenceMs);
     core.tick(1, true);
     expect(core.verdict).to.equal('down');
@@ -30,7 +33,7 @@ describe('the judgement of a peer', () => {
     expect(core.verdict).to.equal('up');
   });
 
-  it('is suspect after 4 silent ticks, and up with the first sound', () => {
+  it('suspects a peer after 4 silent ticks and clears the suspicion on any traffic', () => {
     const core = upCore();
     silence(core, 3);
     expect(core.verdict).to.equal('up');
@@ -40,7 +43,7 @@ describe('the judgement of a peer', () => {
     expect(core.verdict).to.equal('up');
   });
 
-  it('is down after 16 silent ticks, and then needs an answered ping', () => {
+  it('marks a peer down after 16 silent ticks, until it answers a ping', () => {
     const core = upCore();
     silence(core, 15);
     expect(core.verdict).to.equal('suspect');
@@ -52,13 +55,13 @@ describe('the judgement of a peer', () => {
     expect(core.verdict).to.equal('up');
   });
 
-  it('does not hold silence against a peer that was asked nothing', () => {
+  it('ignores silence while no ping is outstanding', () => {
     const core = upCore();
     for (let tick = 0; tick < 100; tick += 1) core.tick(1, false);
     expect(core.verdict).to.equal('up');
   });
 
-  it('is suspect when the link is lost, and down at once if no other can be had', () => {
+  it('suspects a peer when its link is lost and marks it down if reconnecting fails', () => {
     const core = upCore();
     core.lost();
     expect(core.verdict).to.equal('suspect');
@@ -72,13 +75,13 @@ describe('the judgement of a peer', () => {
   });
 });
 
-describe('the health of peers', () => {
+describe('PeerHealth', () => {
   const hosts = ['a', 'b', 'c'];
   const ids = hosts.map((_, index) => Buffer.alloc(20, index + 1));
-  /** What should have happened in a while it stood still. */
+  /** Timer callbacks deferred while node `a` is stalled. */
   const missed: (() => void)[] = [];
   let stopped = false;
-  /** Hosts that take no pings. */
+  /** Hosts that reject pings. */
   const refusing = new Set<string>();
   let time: VirtualTime;
   let network: SimNetwork;
@@ -127,7 +130,7 @@ describe('the health of peers', () => {
     await time.advance(200);
   });
 
-  /** By number, without one. */
+  /** Returns the IDs of all nodes except `self`, keyed by member number. */
   function othersOf(self: number): ReadonlyMap<number, string> {
     const all = ids.map((id, member) => [member, id.toString('hex')] as const);
     return new Map(all.filter(([member]) => member !== self));
@@ -148,14 +151,14 @@ describe('the health of peers', () => {
     return hosts.map((_, member) => (member === index ? 'up' : at(index).health.verdict(member)));
   }
 
-  it('is up everywhere once all have met, and pings have told what each has to say', () => {
+  it('marks all peers up once they are connected, and delivers their ping payloads', () => {
     for (const index of [0, 1, 2]) expect(verdicts(index)).to.deep.equal(['up', 'up', 'up']);
     expect([...at(0).heard].sort()).to.deep.equal(['1:b', '2:c']);
     expect([...at(0).news].sort()).to.deep.equal(['b up', 'c up']);
     expect(at(0).health.latencyMs(1)).to.be.within(0.01, 50);
   });
 
-  it('doubts a paused peer within 400 ms, gives it up within 1.1 s, trusts it when it answers', async () => {
+  it('suspects a paused peer in 400 ms, marks it down in 1.1 s and up when it resumes', async () => {
     network.pause('c');
     await time.advance(400);
     expect(verdicts(0)).to.deep.equal(['up', 'up', 'suspect']);
@@ -169,7 +172,7 @@ describe('the health of peers', () => {
     expect(at(0).news.slice(-2)).to.deep.equal(['c down', 'c up']);
   });
 
-  it('notices a peer that is only cut off in one direction', async () => {
+  it('detects a one-way link failure', async () => {
     network.cut('c', 'a');
     await time.advance(1200);
     expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
@@ -179,21 +182,21 @@ describe('the health of peers', () => {
     expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
   });
 
-  it('gives up at once a peer whose link breaks', async () => {
+  it('marks a peer down immediately when it closes its links and stops listening', async () => {
     await time.run(at(2).transport.stop());
     await time.advance(100);
     expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
     expect(verdicts(1)).to.deep.equal(['up', 'up', 'down']);
   });
 
-  it('is slowed by slow answers to calls, in small steps', () => {
+  it('raises the smoothed latency gradually after a slow reply', () => {
     const { health } = at(0);
     const before = health.latencyMs(1);
     health.observe(1, before + 80);
     expect(health.latencyMs(1)).to.be.closeTo(before + 10, 0.001);
   });
 
-  it('does not blame its own standstill on others', async () => {
+  it('does not suspect peers after a local process pause', async () => {
     const before = at(1).news.length;
     stopped = true;
     network.pause('a');
@@ -207,7 +210,7 @@ describe('the health of peers', () => {
     expect(at(1).news.length).to.equal(before);
   });
 
-  it('says at once, to all, what has changed', async () => {
+  it('pings every peer immediately on pingAll', async () => {
     const { health, heard } = at(1);
     at(0).heard.clear();
     heard.clear();
@@ -217,7 +220,7 @@ describe('the health of peers', () => {
     expect([...at(2).heard]).to.include('1:b');
   });
 
-  it('judges exactly those it watches, whatever came before', async () => {
+  it('monitors exactly the peers passed to the latest watch call', async () => {
     const { health, heard, news } = at(0);
     health.watch(new Map([[2, ids[2]?.toString('hex') ?? '']]));
     expect(verdicts(0)).to.deep.equal(['up', 'down', 'up']);
@@ -231,7 +234,7 @@ describe('the health of peers', () => {
     expect(news.at(-1)).to.equal('b up');
   });
 
-  it('tells a node whose pings are not taken, and why, and gives no peer up for that', async () => {
+  it('reports why a ping was rejected without marking the peer down', async () => {
     refusing.add('b');
     await time.advance(300);
     expect(at(0).news).to.include('refused: ERR not now');
@@ -240,7 +243,7 @@ describe('the health of peers', () => {
     expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
   });
 
-  it('refuses the pings of strangers', async () => {
+  it('rejects pings from non-members', async () => {
     const stranger = new PeerTransport(network.sockets('x'), time.system(), {
       clusterName: 'carts',
       secret: '',

@@ -1,4 +1,4 @@
-/** What operators change in a ring: agreed by its members, one change at a time. */
+/** Tests operator-initiated ring changes, which the members agree on one at a time. */
 import { expect } from 'chai';
 import type { RingChanges } from '../../../lib/cluster/membership/ring-changes.ts';
 import { encodeLayout } from '../../../lib/model/ring/layout.ts';
@@ -6,7 +6,7 @@ import { type Site, World } from './sites.ts';
 
 const inProgress = 'ERR another change is in progress';
 
-describe('a change of the ring', () => {
+describe('RingChanges', () => {
   let world: World;
   let a: Site;
   let b: Site;
@@ -31,11 +31,11 @@ describe('a change of the ring', () => {
   }
 
   function changesOf(site: Site): RingChanges {
-    if (site.membership === undefined) throw new Error(`${site.host} is no member`);
+    if (site.membership === undefined) throw new Error(`${site.host} is not a member`);
     return site.membership.changes;
   }
 
-  /** `OK`, or the text of the refusal. */
+  /** Resolves with `OK` or the error message. */
   function outcomeOf(change: PromiseLike<void>): Promise<string> {
     return Promise.resolve(change).then(
       () => 'OK',
@@ -61,7 +61,7 @@ describe('a change of the ring', () => {
     expect(new Set(texts).size).to.equal(1);
   }
 
-  it('is agreed at any node, by name or by id, and goes on at all', async () => {
+  it('accepts a change on any node, by member name or ID, and applies it everywhere', async () => {
     expect(await run(changesOf(b).weight('c', 3))).to.equal('OK');
     await world.rest(3, a, b, c);
     for (const site of [a, b, c]) expect(weightOf(site, 'c')).to.equal(3);
@@ -72,7 +72,7 @@ describe('a change of the ring', () => {
     expectOneLayout(a, b, c);
   });
 
-  it('wins alone where two operators want different ones at the same moment', async () => {
+  it('applies exactly one of two conflicting concurrent changes', async () => {
     for (let seed = 20; seed < 30; seed += 1) {
       await open(seed);
       const outcomes = await world.time.run(
@@ -88,7 +88,7 @@ describe('a change of the ring', () => {
     }
   });
 
-  it('is refused while another one is under way, at any node', async () => {
+  it('rejects a change on every node while another is in progress', async () => {
     d.start({ seeds: ['a'], fills: false });
     await world.until(() => a.topology.isChanging && d.belonging !== undefined);
     await world.time.advance(1000);
@@ -102,7 +102,7 @@ describe('a change of the ring', () => {
     expect(await run(changesOf(d).weight('b', 2))).to.equal('OK');
   });
 
-  it('is refused while a member is down that it would wait for, by its name', async () => {
+  it('rejects a change while a member is down, and names that member', async () => {
     b.crash('process');
     await world.time.advance(1500);
     const text = 'CLUSTERDOWN b is down: start, replace (--replace-node b) or remove it first';
@@ -114,7 +114,7 @@ describe('a change of the ring', () => {
     expect(await run(changesOf(a).weight('c', 2))).to.equal('OK');
   });
 
-  it('lets a member leave, which is none any more and may come back', async () => {
+  it('lets a member leave and later rejoin with an empty disk', async () => {
     expect(await run(changesOf(b).leave('c'))).to.equal('OK');
     await world.rest(2, a, b, c);
     expect(a.topology.isActive(c.id)).to.equal(false);
@@ -147,14 +147,14 @@ describe('a change of the ring', () => {
     }
   }
 
-  it('gives up a node that died before it had said that it left', async () => {
+  it('removes a node that died before it finished leaving', async () => {
     const id = await killLeaver();
     expect(await run(changesOf(a).remove('c', false))).to.equal('OK');
     await forgotten(id);
     expect(await run(changesOf(a).remove('c', false))).to.equal("ERR no member is called 'c'");
   });
 
-  it('forgets a node that died while it was leaving when another one has its name', async () => {
+  it('purges a node that died while leaving when a new node joins under its name', async () => {
     const id = await killLeaver();
     c.start({ seeds: ['a'] });
     await world.rest(3, a, b, c);
@@ -162,7 +162,7 @@ describe('a change of the ring', () => {
     await forgotten(id);
   });
 
-  it('leaves the address of a node that died while it was leaving to a new ring', async () => {
+  it('lets a new ring reuse the address of a node that died while leaving', async () => {
     await killLeaver();
     c.start();
     await world.settled(c);
@@ -180,7 +180,7 @@ describe('a change of the ring', () => {
     expect(await run(changesOf(a).leave('a'))).to.match(/^ERR the last member/);
   });
 
-  it('gives up a dead member, never a living one', async () => {
+  it('removes a dead member but never a live one', async () => {
     const dead = c.id;
     const alive = 'ERR c is alive: let it leave, or stop it first';
     expect(await run(changesOf(a).remove('c', false))).to.equal(alive);
@@ -196,7 +196,7 @@ describe('a change of the ring', () => {
     expect(c.refusal).to.match(/^CLUSTERDOWN this node was removed from its ring/);
   });
 
-  it('without a majority is refused, and made only with FORCE', async () => {
+  it('removes a member without a majority only with FORCE', async () => {
     const dead = [b.id, c.id];
     for (const site of [b, c]) site.crash('power');
     for (const id of dead) await gossipedDown(id, a);
@@ -208,7 +208,7 @@ describe('a change of the ring', () => {
     expect(a.said(/a member is removed without a majority/)).to.equal(true);
   });
 
-  it('lets in what waits to replace members that are removed without a majority', async () => {
+  it('admits waiting replacement nodes after the dead members are removed with FORCE', async () => {
     const [e] = world.sites('e') as [Site];
     for (const site of [b, c]) site.crash('power');
     await world.until(() => downOf(a).length === 2);
@@ -216,14 +216,14 @@ describe('a change of the ring', () => {
     e.start({ seeds: ['a'], replace: 'c' });
     await world.until(() => a.said(/^nodes that ask to join have to wait/));
     expect(await run(changesOf(a).remove('b', true))).to.equal('OK');
-    // Those that wait ask once a second.
+    // Waiting nodes repeat their join request every second.
     await world.time.advance(3000);
     expect(await run(changesOf(a).remove('c', true))).to.equal('OK');
     const [state] = await world.rest(3, a, d, e);
     expect(state?.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'd', 'e']);
   });
 
-  it('may give up a member that died in the middle of another one, which then comes to nothing', async () => {
+  it('cancels a join by removing the node that died during it', async () => {
     d.start({ seeds: ['a'], fills: false });
     await world.until(() => [a, b, c, d].every(({ belonging }) => belonging?.topology.isChanging));
     const { id } = d;
@@ -240,7 +240,7 @@ describe('a change of the ring', () => {
     expectOneLayout(a, b, c);
   });
 
-  it('gives up several dead members one after the other', async () => {
+  it('removes several dead members one after another', async () => {
     const [e] = world.sites('e') as [Site];
     for (const site of [d, e]) site.start({ seeds: ['a'] });
     await world.rest(5, a, b, c, d, e);
@@ -253,7 +253,7 @@ describe('a change of the ring', () => {
     expectOneLayout(a, b);
   });
 
-  it('is refused for a node that is no member', async () => {
+  it('rejects a change that names an unknown member', async () => {
     const text = "ERR no member is called 'x'";
     expect(await run(changesOf(a).weight('x', 2))).to.equal(text);
     expect(await run(changesOf(a).leave('x'))).to.equal(text);
@@ -261,7 +261,7 @@ describe('a change of the ring', () => {
     expect(() => changesOf(a).plan({ kind: 'leave', node: 'x' })).to.throw(text);
   });
 
-  it('is refused for a name that two members share, and done for the id of one', async () => {
+  it('rejects an ambiguous member name but accepts the ID', async () => {
     for (const member of a.topology.members) {
       if (member.id === c.id) a.topology.noteMember({ ...member, name: 'b' });
     }
@@ -270,7 +270,7 @@ describe('a change of the ring', () => {
     expect(await run(changesOf(a).weight(c.id, 2))).to.equal('OK');
   });
 
-  it('can be looked at before: what would move, and nothing does', async () => {
+  it('previews the partition moves of a change without applying it', async () => {
     const before = a.ring;
     const joining = changesOf(a).plan({ kind: 'join', name: 'd', weight: 1, zone: '' });
     expect(joining.moves).to.be.within(joining.lowerBound, joining.lowerBound * 1.05);
@@ -286,7 +286,7 @@ describe('a change of the ring', () => {
     expect(a.ring).to.deep.equal(before);
   });
 
-  it('lets in no node while another one joins, and says so to it: that comes next', async () => {
+  it('defers a join with a BUSY error until the previous join completes', async () => {
     d.start({ seeds: ['a'], fills: false });
     await world.until(() => a.topology.isChanging && d.belonging !== undefined);
     const [e, alone] = world.sites('e', 'alone') as [Site, Site];
@@ -306,7 +306,7 @@ describe('a change of the ring', () => {
     expect(a.ring.layout.version).to.equal(4);
   });
 
-  it('that was forced on both sides of a split is one too many: each side says so', async () => {
+  it('reports a layout conflict after forced changes on both sides of a network partition', async () => {
     d.start({ seeds: ['a'] });
     await world.rest(4, a, b, c, d);
     await world.until(() => [a, b, c, d].every((site) => downOf(site).length === 0));
@@ -344,8 +344,8 @@ describe('a change of the ring', () => {
   });
 });
 
-describe('a directory that was copied', () => {
-  it('stops writes where its copies run, until one of them is alone again', async () => {
+describe('a cloned data directory', () => {
+  it('rejects writes on both clones until only one of them is restarted', async () => {
     for (let seed = 1; seed <= 5; seed += 1) {
       const world = new World(seed);
       const [a, b, c, copy] = world.sites('a', 'b', 'c', 'copy') as [Site, Site, Site, Site];

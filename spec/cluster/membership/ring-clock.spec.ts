@@ -1,4 +1,4 @@
-/** One time for a ring whose machines have clocks of their own. */
+/** Tests that members agree on ring time although their machine clocks differ. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
@@ -7,7 +7,7 @@ const startMs = 1_767_225_600_000;
 const pingEveryMs = 100;
 const hourMs = 3_600_000;
 
-/** A machine; its monotonic clock has an origin and a speed of its own. */
+/** A machine whose monotonic clock has its own origin and rate. */
 class Machine {
   readonly clock: RingClock;
   offsetMs: number;
@@ -25,7 +25,7 @@ class Machine {
 class World {
   nowMs = 1000;
   readonly machines: Machine[] = [];
-  /** Of the next message, one way. */
+  /** Returns the one-way latency of the next message. */
   wayMs: () => number = () => 0.3;
 
   add(offsetMs: number, speed?: number): Machine {
@@ -34,7 +34,7 @@ class World {
     return machine;
   }
 
-  /** Everybody pings everybody, and steers or begins. */
+  /** Exchanges pings between all machines, then initializes or adjusts each clock. */
   round(): void {
     for (const [to, asked] of this.machines.entries()) {
       for (const asking of this.machines) {
@@ -67,8 +67,8 @@ class World {
   }
 }
 
-describe('the time of a ring', () => {
-  it('is known to a node that starts once pings to all members were quick', () => {
+describe('RingClock', () => {
+  it('is ready to initialize only after a fast ping to every member', () => {
     const world = new World();
     const { clock } = world.add(200);
     for (const offsetMs of [0, -100]) world.add(offsetMs);
@@ -87,7 +87,7 @@ describe('the time of a ring', () => {
     world = new World();
   });
 
-  it('is far from the clock of the machine only where that one is wrong', () => {
+  it('reports a large offset only on the machine whose clock is wrong', () => {
     const seen = (...offsetsMs: readonly number[]): readonly number[] => {
       world = new World();
       for (const offsetMs of offsetsMs) world.add(offsetMs);
@@ -96,10 +96,10 @@ describe('the time of a ring', () => {
     };
     expect(seen(0, -2 * hourMs, 0)).to.deep.equal([0, -7200, 0]);
     expect(seen(0, 2 * hourMs, 0)).to.deep.equal([0, 7200, 0]);
-    expect(seen(0, 2 * hourMs), 'of two').to.deep.equal([-7200, 7200]);
+    expect(seen(0, 2 * hourMs), 'in a ring of two').to.deep.equal([-7200, 7200]);
   });
 
-  it('is one for all members, never runs backwards, and each knows how exactly', () => {
+  it('stays monotonic and within the reported spread on all members', () => {
     const machine = fc.record({
       offsetMs: fc.integer({ min: -400, max: 400 }),
       speed: fc.double({ min: 1 - 1e-4, max: 1 + 1e-4, noNaN: true }),
@@ -132,7 +132,7 @@ describe('the time of a ring', () => {
     );
   });
 
-  it('does not follow one clock that jumps, and follows most of them', () => {
+  it('ignores a jump in one wall clock but follows a jump in the majority', () => {
     const [first, second] = [world.add(0), world.add(20), world.add(-20)];
     world.pass(500);
     first.offsetMs = hourMs;
@@ -144,10 +144,11 @@ describe('the time of a ring', () => {
     for (const { clock } of world.machines) expect(clock.spreadMs).to.be.below(5);
     for (const machine of world.machines) machine.offsetMs = 0;
     world.pass(500);
-    for (const ms of world.timesMs) expect(ms, 'right again').to.be.within(-25, 25);
+    for (const ms of world.timesMs)
+      expect(ms, 'after the clocks are corrected').to.be.within(-25, 25);
   });
 
-  it('is told in microseconds, and no two calls get the same', () => {
+  it('returns a distinct microsecond value for each call', () => {
     const { clock } = world.add(0);
     const toldUs = [clock.timeUs(), clock.timeUs()];
     world.nowMs += 1;
@@ -156,7 +157,7 @@ describe('the time of a ring', () => {
     expect(toldUs).to.deep.equal([firstUs, firstUs + 1, firstUs + 1000]);
   });
 
-  it('of two goes on where their clocks disagree', () => {
+  it('keeps ring time steady when the wall clocks of two nodes disagree', () => {
     const first = world.add(0);
     world.add(10);
     world.pass(500);
@@ -165,7 +166,7 @@ describe('the time of a ring', () => {
     for (const ms of world.timesMs) expect(ms).to.be.within(-5, 15);
   });
 
-  it('is taken over by a node that joins, and drawn to where most clocks are', () => {
+  it('gives joining nodes the ring time, then slews toward the median wall clock', () => {
     world.add(300);
     world.machines[0]?.clock.steer([]);
     world.pass(100);
@@ -177,7 +178,7 @@ describe('the time of a ring', () => {
     for (const ms of world.timesMs) expect(ms).to.be.within(-2, 2);
   });
 
-  it('is the own clock of a node that is alone, however that jumps', () => {
+  it('uses the local wall clock in a single-node ring', () => {
     const { clock } = world.add(0);
     world.add(100);
     world.pass(500);

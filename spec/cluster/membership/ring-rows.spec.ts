@@ -1,4 +1,4 @@
-/** What a node remembers of its ring, whatever becomes of its rows. */
+/** Tests the stored ring membership under crashes and corruption. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -28,7 +28,7 @@ import { Disk } from './stores.ts';
 const nodeId = Buffer.from(memberId(0), 'hex');
 const identity: Identity = { ...settings, nodeId, ringKey: Buffer.alloc(32, 7) };
 
-/** So many members, of which the first `among` are in the layout. */
+/** Builds a table with `count` members, of which the first `among` are in the layout. */
 function tableOf(count: number, version = 1, among = count): RingTable {
   const layout = { ...firstLayout(alike(among), 16, 3), version };
   const members = alike(count)
@@ -62,8 +62,8 @@ const tables: fc.Arbitrary<RingTable> = fc
     return { ...table, layouts, reading, pending: pending.sort((a, b) => a - b) };
   });
 
-describe('a table of the ring', () => {
-  it('survives its encoding', () => {
+describe('ring table encoding', () => {
+  it('round-trips a ring table', () => {
     fc.assert(
       fc.property(tables, (table) => {
         expect(decodeRing(encodeRing(table))).to.deep.equal(table);
@@ -71,7 +71,7 @@ describe('a table of the ring', () => {
     );
   });
 
-  it('is refused or read, whatever its bytes are', () => {
+  it('throws only CodecError for corrupt or truncated input', () => {
     fc.assert(
       fc.property(tables, fc.nat(), fc.nat(255), fc.boolean(), (table, at, byte, isCut) => {
         const bytes = encodeRing(table);
@@ -86,7 +86,7 @@ describe('a table of the ring', () => {
     );
   });
 
-  it('is refused where it contradicts itself', () => {
+  it('refuses to encode an inconsistent table', () => {
     const one = tableOf(2);
     const far = tableOf(2, 3).layouts;
     for (const wrong of [
@@ -103,7 +103,7 @@ describe('a table of the ring', () => {
   });
 });
 
-describe('what a node remembers', () => {
+describe('stored ring membership', () => {
   let disk: Disk;
 
   beforeEach(async () => {
@@ -128,10 +128,10 @@ describe('what a node remembers', () => {
       expect(error).to.be.instanceOf(IdentityError);
       return String(error);
     }
-    throw new Error('it was read');
+    throw new Error('expected loading to fail');
   }
 
-  it('is nothing at first', async () => {
+  it('loads no membership from an empty store', async () => {
     expect(await read()).to.deep.equal({
       nodeId: undefined,
       identity: undefined,
@@ -140,7 +140,7 @@ describe('what a node remembers', () => {
     });
   });
 
-  it('is the newest table, through any number of changes and power cuts', async () => {
+  it('loads the newest table after repeated updates and power failures', async () => {
     for (let version = 1; version <= 5; version += 1) {
       await remember(tableOf(3, version));
       await disk.restart('power');
@@ -150,7 +150,7 @@ describe('what a node remembers', () => {
     expect(disk.log).to.deep.equal([]);
   });
 
-  it('is the last of several tables that were written in one turn', async () => {
+  it('loads the last of several tables written in one tick', async () => {
     const written = [1, 2, 3, 4].map((version) => {
       const ring = tableOf(3, version);
       return version % 2 === 0
@@ -162,7 +162,7 @@ describe('what a node remembers', () => {
     expect((await read()).ring).to.deep.equal(tableOf(3, 4));
   });
 
-  it('is the other table where one is damaged, and the log says so', async () => {
+  it('falls back to the other table and logs a warning when one is corrupt', async () => {
     for (const [bad, version] of [
       ['ring-1', 1],
       ['ring-0', 2],
@@ -184,7 +184,7 @@ describe('what a node remembers', () => {
     }
   });
 
-  it('is there twice from the beginning', async () => {
+  it('stores two copies of the very first table', async () => {
     for (const bad of ['ring-0', 'ring-1']) {
       disk = new Disk(new VirtualTime(3));
       await disk.open();
@@ -197,7 +197,7 @@ describe('what a node remembers', () => {
     }
   });
 
-  it('is refused where both tables are damaged', async () => {
+  it('fails to load when both tables are corrupt', async () => {
     await remember(tableOf(3, 1));
     await remember(tableOf(3, 2));
     disk.crash('process');
@@ -207,7 +207,7 @@ describe('what a node remembers', () => {
     expect(await refusal()).to.match(/the ring of this node is damaged: restore the data dir/);
   });
 
-  it('is refused where the tables are gone, but for a ring of one', async () => {
+  it('fails to load when both tables are missing, except in a single-node ring', async () => {
     const lost = { nodeId: undefined, identity, ring: undefined };
     for (const [members, left] of [
       [1, lost],
@@ -228,14 +228,14 @@ describe('what a node remembers', () => {
     }
   });
 
-  it('is refused where a table is of a later version', async () => {
+  it('fails to load a table with a newer format', async () => {
     await remember(tableOf(3, 1));
     const later = sealMeta('ring-0', Buffer.alloc(100, 9), disk.system.hashes.crc32);
     await disk.time.run(disk.store.write([later]));
     expect(await refusal()).to.match(/ring of this node has format 9, this version knows 2/);
   });
 
-  it('is an identity without a table in a directory of the first version', async () => {
+  it('loads an identity without a table from the oldest directory format', async () => {
     await remember(tableOf(3, 1));
     disk.crash('process');
     for (const name of ['node', 'ring-0', 'ring-1', 'identity-1']) disk.drop(name);
@@ -243,7 +243,7 @@ describe('what a node remembers', () => {
     expect(await read()).to.deep.include({ nodeId: undefined, identity, ring: undefined });
   });
 
-  it('loses nothing with one copy of the identity', async () => {
+  it('recovers the identity when one copy is corrupt', async () => {
     for (const bad of ['identity', 'identity-1']) {
       await remember(tableOf(3, 1));
       disk.crash('process');
@@ -255,7 +255,7 @@ describe('what a node remembers', () => {
     }
   });
 
-  it('is refused where both copies of the identity are damaged', async () => {
+  it('fails to load when both copies of the identity are corrupt', async () => {
     await remember(tableOf(3, 1));
     disk.crash('process');
     disk.flip('identity');
@@ -264,7 +264,7 @@ describe('what a node remembers', () => {
     expect(await refusal()).to.match(/identity of this node is damaged: restore/);
   });
 
-  it('of a ring that it left is nothing but its own id and where to join', async () => {
+  it('keeps only the node ID and the join address after the ring is deleted', async () => {
     await remember(tableOf(3, 1));
     await remember(tableOf(3, 2));
     await disk.time.run(forgetRing(disk.store, 'b:17000', disk.system));
@@ -277,13 +277,13 @@ describe('what a node remembers', () => {
     expect(await read()).to.deep.include(joined);
   });
 
-  it('never writes a table over one that it has not read', async () => {
+  it('refuses to write a table before the existing ones have been read', async () => {
     const unread = new Disk(new VirtualTime(4));
     await unread.open();
     expect(() => rememberMembers(unread.store, tableOf(1), unread.system)).to.throw('are read');
   });
 
-  it('counts its starts', async () => {
+  it('increments the boot epoch on every start', async () => {
     for (let start = 1; start <= 3; start += 1) {
       expect(await disk.time.run(nextBootEpoch(disk.store, disk.system))).to.equal(start);
       await disk.restart('power');

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { ShortestTrip } from '../../../lib/cluster/membership/shortest-trip.ts';
 
-describe('the shortest round trip', () => {
-  it('is the least of those that ended within the memory', () => {
+describe('MinRoundTrip', () => {
+  it('returns the minimum of the samples within the window', () => {
     const trip = fc.record({ passedMs: fc.nat({ max: 30 }), ms: fc.nat({ max: 20 }) });
     fc.assert(
       fc.property(fc.array(trip), (trips) => {

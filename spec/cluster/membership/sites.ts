@@ -1,6 +1,6 @@
 /**
- * Machines on a simulated network, each with a disk and, one after the other, processes that do
- * nothing but come to their ring and be members of it: they own partitions, and there is no data.
+ * A harness of simulated machines that run only the bootstrap and membership code. Each has its own
+ * disk and can be crashed and restarted. The nodes own partitions but store no user data.
  */
 import { outcomeOf } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
@@ -35,21 +35,24 @@ export interface SiteOptions {
   readonly settings?: Partial<RingSettings>;
   readonly facts?: Partial<MemberFacts>;
   readonly peerPort?: number;
-  /** Name or id of the dead member whose place to take. */
+  /** Name or ID of the dead member to replace. */
   readonly replace?: string;
   readonly salvage?: boolean;
-  /** no: never has all that it owns, so that a change stays under way. */
+  /**
+   * If false, the node never finishes bootstrapping its partitions, so a layout change stays in
+   * progress.
+   */
   readonly fills?: boolean;
 }
 
-/** A ring as one of its members knows it. */
+/** One member's view of the ring. */
 export interface RingState {
   readonly identity: Identity;
-  /** The newest. */
+  /** The newest layout. */
   readonly layout: Layout;
-  /** Of the layout, in its order. */
+  /** The layout's members, in layout order. */
   readonly members: readonly Member[];
-  /** Index of the one that knows it. */
+  /** Index in `members` of the node whose view this is. */
   readonly self: number;
 }
 
@@ -79,7 +82,7 @@ export class World {
     }
   }
 
-  /** Runs until all have a ring; fails if that takes long. */
+  /** Advances time until all the nodes have a ring. Throws after 30 s. */
   async settled(...sites: readonly Site[]): Promise<readonly RingState[]> {
     for (let waitedMs = 0; waitedMs < 30_000; waitedMs += 100) {
       if (sites.every(({ belonging }) => belonging !== undefined)) break;
@@ -88,15 +91,15 @@ export class World {
     return sites.map((site) => site.ring);
   }
 
-  /** Until it is so; fails if that takes long. */
+  /** Advances time until the condition holds. Throws on timeout. */
   async until(isSo: () => boolean, withinMs = 60_000): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += 100) {
-      if (waitedMs > withinMs) throw new Error('it has not come to be');
+      if (waitedMs > withinMs) throw new Error('timed out waiting for the condition');
       await this.time.advance(100);
     }
   }
 
-  /** Until all go by one layout of so many members, and no change is under way. */
+  /** Waits until all the nodes use a single layout with `count` members. */
   async rest(count: number, ...sites: readonly Site[]): Promise<readonly RingState[]> {
     await this.until(() =>
       sites.every(
@@ -111,11 +114,11 @@ export class World {
 export class Site {
   readonly host: string;
   readonly log: string[] = [];
-  /** The ring of the process that runs, once it has one. */
+  /** The running process's ring, once it has one. */
   belonging: Belonging | undefined;
-  /** As long as it runs: from then on it is a member like any. */
+  /** The running process's membership components, once they have started. */
   membership: Membership | undefined;
-  /** Why it gave up. */
+  /** The error that aborted startup, if any. */
   error: unknown;
   readonly #world: World;
   readonly #random: ReturnType<VirtualTime['stream']>;
@@ -153,12 +156,12 @@ export class Site {
     return this.topology.selfId;
   }
 
-  /** Why it refuses its clients, if it does. */
+  /** The error that this node currently returns to clients, if any. */
   get refusal(): string | undefined {
     return (this.#founding?.refusal ?? this.membership?.standing.refusal)?.text;
   }
 
-  /** Begins a process; what becomes of it shows in `state` and `error`. */
+  /** Starts a process without waiting for it. The outcome appears in `joined` or `error`. */
   start(options: SiteOptions = {}): void {
     const system = this.#system();
     const store = new Store(this.disk, system, storeOptions);
@@ -210,7 +213,10 @@ export class Site {
     });
   }
 
-  /** DYN.RING JOIN: `OK`, or the text of the refusal. On OK it is started again by the caller. */
+  /**
+   * Runs DYN.RING JOIN and resolves with `OK` or the error message. After `OK` the caller must
+   * restart the node.
+   */
   joinAnother(address: string): Promise<string> {
     if (this.#founding === undefined) throw new Error(`${this.host} has not been started`);
     return this.#founding.joinAnother(addressOf(address)).then(
@@ -227,7 +233,7 @@ export class Site {
     this.disk.crash(kind);
   }
 
-  /** The disk is lost as well. */
+  /** Crashes the node and replaces its disk with an empty one. */
   wipe(): void {
     this.crash('power');
     this.disk = this.#newDisk();
@@ -267,7 +273,10 @@ export class Site {
 
 type NodePorts = Parameters<typeof Membership.create>[0];
 
-/** Without data there is nothing to fill: what is adopted is complete. */
+/**
+ * Creates a `Membership` that marks new partitions as bootstrapped immediately, since there is no
+ * data.
+ */
 async function memberOf(
   ports: NodePorts,
   belonging: Belonging,
@@ -308,7 +317,7 @@ async function memberOf(
   return membership;
 }
 
-/** `a` or `a:1234`. */
+/** Parses `host` or `host:port`. */
 export function addressOf(text: string): PeerAddress {
   const [host = '', port] = text.split(':');
   return { host, port: port === undefined ? peerPort : Number(port) };

@@ -1,14 +1,14 @@
-/** Whether a node may serve: the gravest reason against it stays. */
+/** Tests the conditions under which a node refuses to serve clients. */
 import { expect } from 'chai';
 import { Standing } from '../../../lib/cluster/membership/standing.ts';
 import { LogBook, silentLog } from '../../support/logs.ts';
 
-describe('the standing of a node', () => {
-  it('is good until something is known against it', () => {
+describe('ServingState', () => {
+  it('refuses no requests initially', () => {
     expect(new Standing(silentLog).refusal).to.equal(undefined);
   });
 
-  it('names what the operator is to do, to clients and once in the log', () => {
+  it('includes the remedy in the client error and logs it once', () => {
     const reasons: readonly (readonly [(standing: Standing) => void, string, RegExp])[] = [
       [(standing) => standing.lostDisk('n1'), 'everything', /lost its data.* --replace-node n1$/],
       [(standing) => standing.removed(), 'everything', /was removed .* start it empty$/],
@@ -30,7 +30,7 @@ describe('the standing of a node', () => {
     }
   });
 
-  it('gets worse, never better', () => {
+  it('replaces a refusal only with a more severe one', () => {
     const standing = new Standing(silentLog);
     standing.twin();
     standing.removed();

@@ -1,4 +1,6 @@
-/** Stores over disks that can be crashed and damaged, for specs of what a node remembers. */
+/**
+ * Stores on simulated disks that can be crashed and corrupted, for testing persisted node metadata.
+ */
 import type { System } from '../../../lib/base/runtime/ports.ts';
 import { metaKey } from '../../../lib/storage/engine/keys.ts';
 import type { OpenNotes } from '../../../lib/storage/engine/storage.ts';
@@ -8,7 +10,10 @@ import { SimStorage } from '../../sim/sim-storage.ts';
 import type { VirtualTime } from '../../sim/virtual-time.ts';
 import { silentLog } from '../../support/logs.ts';
 
-/** What is there once it is open is on the disk, as in a node (storage/engine/log/buffered-storage.ts). */
+/**
+ * Syncs on open so that recovered data is durable, as in a real node
+ * (storage/engine/log/buffered-storage.ts).
+ */
 class SyncedStorage extends SimStorage {
   override async open(): Promise<OpenNotes> {
     const notes = await super.open();
@@ -20,9 +25,9 @@ class SyncedStorage extends SimStorage {
 export class Disk {
   readonly time: VirtualTime;
   readonly storage: SimStorage;
-  /** Warnings of all processes. */
+  /** Warnings logged across all restarts. */
   readonly log: string[] = [];
-  /** Of the process that runs. */
+  /** The store of the current process. */
   store: Store;
   system: System;
   #life = 0;

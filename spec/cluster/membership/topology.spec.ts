@@ -1,4 +1,4 @@
-/** From one layout to the next, step by step, however the members hear of each other. */
+/** Tests each step of a layout change, with progress reports arriving in any order. */
 import { expect } from 'chai';
 import { isLater, type Later, nothing, outcomeOf } from '../../../lib/base/later.ts';
 import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-rows.ts';
@@ -27,7 +27,7 @@ function atRest(layout: Layout): RingTable {
   return { layouts: [layout], reading: layout.version, pending: [], members };
 }
 
-/** A node with a disk that does nothing but go by layouts. */
+/** A minimal node that consists of a disk and a `Topology`. */
 class Walker {
   readonly id: PeerId;
   readonly disk: Disk;
@@ -44,7 +44,7 @@ class Walker {
     return this.#topology;
   }
 
-  /** `offer` counts where it remembers nothing. */
+  /** Starts from the stored ring table, or from `offer` if there is none. */
   async start(offer: RingTable): Promise<void> {
     await this.disk.open();
     const { store, system, time } = this.disk;
@@ -76,7 +76,7 @@ class Walker {
   }
 }
 
-describe('the layouts of a node', () => {
+describe('Topology', () => {
   const first = firstLayout(alike(3), partitions, n);
   const [self = '', b = '', c = ''] = first.members;
   const second = nextLayout(first, [candidate(3)], n);
@@ -90,7 +90,10 @@ describe('the layouts of a node', () => {
     await node.start(atRest(first));
   });
 
-  /** All of these are so far: `c2` complete, `r2` reads from the second, `o2` nothing else. */
+  /**
+   * Reports the peers' progress on layout 2: `a2` adopted, `c2` complete, `r2` reading, `o2` layout
+   * 1 retired.
+   */
   function hear(step: 'a2' | 'c2' | 'r2' | 'o2', ...peers: readonly PeerId[]): void {
     const at = ['a2', 'c2', 'r2', 'o2'].indexOf(step);
     const [complete, reading, oldest] = [1, 2, 3].map((least) => (at >= least ? 2 : 1));
@@ -104,7 +107,7 @@ describe('the layouts of a node', () => {
     return node.topology;
   }
 
-  it('are two from when the next is on the disk, not before', async () => {
+  it('activates a new layout only after it is persisted', async () => {
     const told: number[] = [];
     node.topology.onChange(() => told.push(node.topology.layouts.length));
     const adopting = node.adopt(second);
@@ -119,7 +122,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.reading.version).to.equal(1);
   });
 
-  it('are never adopted in part: a power cut on the way leaves the one before', async () => {
+  it('adopts a layout atomically across a power failure', async () => {
     Promise.resolve(node.adopt(second)).then(nothing, nothing);
     node.crash('power');
     await node.start(atRest(first));
@@ -127,7 +130,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.reading.version).to.equal(1);
   });
 
-  it('are adopted once, however many peers tell of them, and never an older one', async () => {
+  it('adopts a layout only once and ignores older layouts', async () => {
     const adopting = node.adopt(second);
     await time.run(Promise.all([adopting, node.adopt(second)]));
     expect(node.versions).to.deep.equal([1, 2]);
@@ -135,7 +138,7 @@ describe('the layouts of a node', () => {
     expect(node.versions).to.deep.equal([1, 2]);
   });
 
-  it('are read from when every member holds what it owns, not before', async () => {
+  it('reads from a new layout only after every member has its data', async () => {
     const topology = await begun();
     hear('c2', b, c);
     expect(topology.reading.version).to.equal(1);
@@ -147,7 +150,7 @@ describe('the layouts of a node', () => {
     expect(node.versions).to.deep.equal([1, 2]);
   });
 
-  it('are not read from while this node itself has something to fill', async () => {
+  it('does not read from a new layout while this node is still bootstrapping', async () => {
     const grown = nextLayout(first, [{ kind: 'weight', id: self, weight: 1 }, candidate(3)], n);
     const leaving = nextLayout(grown, [{ kind: 'leave', id: b }], n);
     await begun(grown);
@@ -173,7 +176,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.reading.version).to.equal(3);
   });
 
-  it('are one again when every member of either reads from the next', async () => {
+  it('retires the old layout once every member reads from the new one', async () => {
     await begun();
     hear('c2', b, c, newcomer);
     hear('r2', b, newcomer);
@@ -183,7 +186,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.trackers).to.include({ adopted: 2, complete: 2, reading: 2, oldest: 2 });
   });
 
-  it('are adopted all the same when the one before retires on the way', async () => {
+  it('adopts a layout even if an older one is retired while it is being persisted', async () => {
     const topology = await begun();
     const third = nextLayout(second, [candidate(4)], n);
     const adopting = node.adopt(third);
@@ -198,13 +201,16 @@ describe('the layouts of a node', () => {
     expect(node.versions).to.deep.equal([2, 3]);
   });
 
-  it('are three when a change is given up with the member that died in it, and that one is never read', async () => {
+  it('skips reading from a layout whose new member died and was removed', async () => {
     const topology = await begun();
     hear('c2', b, c);
     const third = nextLayout(second, [{ kind: 'remove', id: newcomer }], n);
     await time.run(node.adopt(third));
     expect(node.versions).to.deep.equal([1, 2, 3]);
-    expect(topology.pending, 'what it owned before it still holds').to.deep.equal([]);
+    expect(
+      topology.pending,
+      'the node still has the partitions that it owned before',
+    ).to.deep.equal([]);
     expect(topology.reading.version).to.equal(1);
     for (const peer of [b, c]) {
       topology.heard(peer, { adopted: 3, complete: 3, reading: 1, oldest: 1 });
@@ -217,7 +223,7 @@ describe('the layouts of a node', () => {
     expect(node.versions).to.deep.equal([3]);
   });
 
-  it('wait for a member that leaves, which still reads from the one before', async () => {
+  it('does not retire a layout while a leaving member still reads from it', async () => {
     const topology = await begun(nextLayout(first, [{ kind: 'leave', id: c }], n));
     expect(topology.isActive(c)).to.equal(true);
     hear('c2', b);
@@ -231,14 +237,14 @@ describe('the layouts of a node', () => {
     expect(topology.isKnown(c)).to.equal(false);
   });
 
-  it('do not wait for a member that was given up', async () => {
+  it('does not wait for a removed member before retiring a layout', async () => {
     const topology = await begun(nextLayout(first, [{ kind: 'remove', id: c }], n));
     expect([topology.isActive(c), topology.isRemoved(c)]).to.deep.equal([false, true]);
     hear('r2', b);
     expect(node.versions).to.deep.equal([2]);
   });
 
-  it('are disputed as long as a member that is there may write by the one before', async () => {
+  it('reports coordinators as disputed while a live member may write under the old layout', async () => {
     const { topology } = node;
     const isThere = (): boolean => true;
     expect(topology.isDisputed(isThere)).to.equal(false);
@@ -246,7 +252,7 @@ describe('the layouts of a node', () => {
     hear('r2', b, c, newcomer);
     expect(node.versions).to.deep.equal([2]);
     expect(topology.isDisputed(isThere)).to.equal(true);
-    // What has come by that one goes on: others wait until it is over.
+    // Requests routed with the old layout proceed, and the new coordinators wait for them.
     expect(topology.isDisputed(isThere, 1)).to.equal(false);
     hear('o2', b, newcomer);
     expect(topology.isDisputed(isThere)).to.equal(true);
@@ -255,7 +261,7 @@ describe('the layouts of a node', () => {
     expect(topology.isDisputed(isThere)).to.equal(false);
   });
 
-  it('are not disputed again by a word that arrives late, but by a new process', async () => {
+  it('ignores an outdated progress report unless the peer has restarted', async () => {
     const topology = await begun(nextLayout(first, [{ kind: 'weight', id: b, weight: 2 }], n));
     const earlier = { adopted: 2, complete: 2, reading: 2, oldest: 1 };
     topology.heard(b, earlier, 7);
@@ -267,7 +273,7 @@ describe('the layouts of a node', () => {
     expect(topology.isDisputed((id) => id === b)).to.equal(true);
   });
 
-  it('are disputed by one that left with an earlier change, too', async () => {
+  it('reports coordinators as disputed while a previously departed node lags behind', async () => {
     const second = nextLayout(first, [{ kind: 'leave', id: c }], n);
     const topology = await begun(second);
     hear('r2', b, c);
@@ -281,7 +287,7 @@ describe('the layouts of a node', () => {
     expect(topology.isDisputed(() => true)).to.equal(false);
   });
 
-  it('stay complete, also if they become so while the next is on its way to the disk', async () => {
+  it('keeps a layout complete if it completes while the next is being persisted', async () => {
     const six = firstLayout(alike(6), partitions, n);
     const five = nextLayout(six, [{ kind: 'leave', id: b }], n);
     const four = nextLayout(five, [{ kind: 'leave', id: c }], n);
@@ -294,7 +300,7 @@ describe('the layouts of a node', () => {
     expect(topology.trackers).to.include({ adopted: 3, complete: 2 });
   });
 
-  it('are taken from a peer that is one ahead', async () => {
+  it('adopts the layout of a peer that is one version ahead', async () => {
     const members = membersOf(second);
     const theirs = { layouts: [first, second], reading: 1, pending: [], members };
     await time.run(node.topology.take(theirs));
@@ -302,7 +308,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.members.map(({ id }) => id)).to.deep.equal([...second.members]);
   });
 
-  it('are taken one after the other from a peer that is two ahead', async () => {
+  it('adopts layouts in order from a peer that is two versions ahead', async () => {
     const third = nextLayout(second, [candidate(4)], n);
     const members = membersOf(third);
     await time.run(node.topology.take({ layouts: [first, second, third], members }));
@@ -313,25 +319,25 @@ describe('the layouts of a node', () => {
     expect(node.topology.pending).to.deep.equal(lacking);
   });
 
-  it('skip one that the peer has retired, as on a restored disk, and all is filled', async () => {
+  it('rebuilds all partitions if a peer has already retired every local layout', async () => {
     await time.run(node.topology.take({ layouts: [second], members: membersOf(second) }));
     expect(node.versions).to.deep.equal([2]);
     expect(node.topology.pending).to.deep.equal(partitionsOwned(second, self));
     expect(node.topology.isRefilling).to.equal(true);
   });
 
-  it('are retired by what a peer says that has heard of all', async () => {
+  it('retires a layout that a peer has retired', async () => {
     const topology = await begun();
     const members = membersOf(second);
     const theirs = { layouts: [second], reading: 2, pending: [], members };
     hear('c2', b, c, newcomer);
     await topology.take({ layouts: [first, second], members });
-    expect(node.versions, 'the peer has not').to.deep.equal([1, 2]);
+    expect(node.versions, 'the peer has not retired it yet').to.deep.equal([1, 2]);
     await topology.take(theirs);
     expect(node.versions).to.deep.equal([2]);
   });
 
-  it('are not read from once a peer has retired them, as on a restored disk', async () => {
+  it('stops reading from a layout that a peer has retired, as after a disk restore', async () => {
     const topology = await begun();
     expect(isLater(topology.take({ layouts: [second], members: membersOf(second) }))).to.equal(
       false,
@@ -340,7 +346,7 @@ describe('the layouts of a node', () => {
     expect(topology.trackers.reading).to.equal(2);
   });
 
-  it('follow a member that has moved, also after a restart', async () => {
+  it("keeps a member's new address across a restart", async () => {
     const [, moved] = membersOf(first);
     if (moved === undefined) throw new Error('no second member');
     node.topology.noteMember({ ...moved, host: 'elsewhere' });
@@ -350,7 +356,7 @@ describe('the layouts of a node', () => {
     expect(node.topology.members[1]).to.include({ id: b, host: 'elsewhere' });
   });
 
-  it('are those of a ring of one only where no other node is coming or going', async () => {
+  it('reports a single-node ring only when no other node is joining or leaving', async () => {
     const alone = new Walker(time, self);
     const one = firstLayout([{ id: self, weight: 1, zone: '' }], partitions, n);
     await alone.start(atRest(one));
@@ -361,11 +367,11 @@ describe('the layouts of a node', () => {
   });
 });
 
-/** Members that talk to each other in any order, are slow, crash and come back. */
+/** A set of nodes that exchange progress in random order, lag, crash and restart. */
 class Party {
   readonly time: VirtualTime;
   readonly walkers = new Map<PeerId, Walker>();
-  /** The furthest that each has ever said it was. */
+  /** The highest versions that each node has ever reported. */
   readonly #adopted = new Map<PeerId, number>();
   readonly #complete = new Map<PeerId, number>();
   readonly #reading = new Map<PeerId, number>();
@@ -384,7 +390,7 @@ class Party {
     return party;
   }
 
-  /** Knows the ring as a node does that a member has offered it to. */
+  /** Adds a node as if a member had offered it this ring table. */
   async come(id: PeerId, ring: RingTable): Promise<void> {
     const walker = new Walker(this.time, id);
     await walker.start(ring);
@@ -395,18 +401,18 @@ class Party {
     return [...this.walkers.values()].filter(({ isUp }) => isUp);
   }
 
-  /** Those that go by the newest layout. */
+  /** The running nodes that have adopted the newest layout. */
   get mayPropose(): readonly Walker[] {
     return this.there.filter(({ topology }) => topology.newest.version === this.newest.version);
   }
 
   pick(among: readonly Walker[] = this.there): Walker {
     const walker = among[this.time.random.below(among.length)];
-    if (walker === undefined) throw new Error('nobody is there');
+    if (walker === undefined) throw new Error('no node to pick from');
     return walker;
   }
 
-  /** One member has the next layout, to which the others agree; none of them knows it yet. */
+  /** Makes one member adopt the next layout, as if it had been agreed but not yet broadcast. */
   async change(change: Change): Promise<void> {
     const next = nextLayout(this.newest, [change], n);
     const proposer = this.pick(this.mayPropose.filter(({ id }) => next.members.includes(id)));
@@ -418,7 +424,7 @@ class Party {
     await this.come(id, { ...proposer.topology.table, pending: partitionsOwned(next, id) });
   }
 
-  /** Something small that a network or a slow node might do. */
+  /** Performs one random step: bootstraps some partitions or delivers a progress report. */
   async step(): Promise<void> {
     const { time } = this;
     const walker = this.pick();
@@ -470,11 +476,14 @@ class Party {
   check(): void {
     for (const { id, topology } of this.there) {
       const { adopted, complete, reading } = topology.trackers;
-      expect(adopted, 'what is adopted stays so').to.be.at.least(this.#adopted.get(id) ?? 0);
+      expect(adopted, 'the adopted version never decreases').to.be.at.least(
+        this.#adopted.get(id) ?? 0,
+      );
       const before = this.#complete.get(id) ?? 0;
-      // Of three layouts a process does not remember whether the middle one was complete.
+      // With three active layouts, a restarted process does not remember whether the middle one was
+      // complete.
       if (topology.layouts.length < 3) {
-        expect(complete, 'what is complete stays so').to.be.at.least(before);
+        expect(complete, 'the complete version never decreases').to.be.at.least(before);
       }
       this.#adopted.set(id, adopted);
       this.#complete.set(id, Math.max(complete, before));
@@ -500,7 +509,7 @@ class Party {
   }
 }
 
-describe('the members of a ring that changes', () => {
+describe('randomized layout changes', () => {
   const kinds = ['join', 'leave', 'weight', 'remove'] as const;
 
   function changeOf(party: Party, kind: (typeof kinds)[number], fresh: number): Change {
@@ -511,11 +520,11 @@ describe('the members of a ring that changes', () => {
   }
 
   for (const [how, crashes, dies] of [
-    ['in any order of words', false, false],
-    ['with power cuts', true, false],
-    ['also if one dies in between and is given up', false, true],
+    ['with reports in any order', false, false],
+    ['with power failures', true, false],
+    ['when a member dies and is removed', false, true],
   ] as const) {
-    it(`read what is complete, retire what nobody reads, and end at rest, ${how}`, async () => {
+    it(`reads only complete layouts, retires only unread ones and converges ${how}`, async () => {
       for (let seed = 1; seed <= 15; seed += 1) {
         const party = await Party.of(seed, 2 + (seed % 4));
         const { random } = party.time;

@@ -1,19 +1,19 @@
-/** Whether two processes live under one node id at once. */
+/** Tests the detection of two concurrent processes with the same node ID. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Twins } from '../../../lib/cluster/membership/twins.ts';
 
 const peer = 'a'.repeat(40);
 
-describe('twins', () => {
-  it('are found when an older process answers what was asked after the newer was heard', () => {
+describe('CloneDetector', () => {
+  it('detects a clone when the older process answers a ping sent after the newer was seen', () => {
     const twins = new Twins();
     expect(twins.heard(peer, 1, 0, 10)).to.equal(undefined);
     expect(twins.heard(peer, 2, 20, 30)).to.equal(undefined);
     expect(twins.heard(peer, 1, 40, 50)).to.deep.equal([1, 2]);
   });
 
-  it('are told once a pair', () => {
+  it('reports each pair of clones once', () => {
     const twins = new Twins();
     const told: unknown[] = [];
     for (let ms = 0; ms < 1000; ms += 10) {
@@ -27,7 +27,7 @@ describe('twins', () => {
     ]);
   });
 
-  it('are not a process that answers late what it was asked before', () => {
+  it('ignores a late reply from the previous process', () => {
     const twins = new Twins();
     twins.heard(peer, 1, 0, 10);
     twins.heard(peer, 2, 20, 30);
@@ -36,7 +36,7 @@ describe('twins', () => {
     expect(twins.heard(peer, 2, 1002, 1003)).to.equal(undefined);
   });
 
-  it('are not two nodes', () => {
+  it('does not mistake two different nodes for clones', () => {
     const twins = new Twins();
     const other = 'b'.repeat(40);
     for (let ms = 0; ms < 100; ms += 10) {
@@ -45,7 +45,7 @@ describe('twins', () => {
     }
   });
 
-  it('are never processes that ran one after the other, however late their answers come', () => {
+  it('never reports consecutive processes as clones, however late their replies arrive', () => {
     const ping = fc.record({
       sentAtMs: fc.nat(1000),
       reachesAfterMs: fc.nat(300),
@@ -76,7 +76,7 @@ describe('twins', () => {
     );
   });
 
-  it('are found among any number of restarts, if both answer for a while', () => {
+  it('detects two concurrent processes after any number of restarts', () => {
     const restarts = fc.uniqueArray(fc.integer({ min: 10, max: 1000 }), { maxLength: 40 });
     fc.assert(
       fc.property(restarts, fc.array(fc.boolean(), { maxLength: 30 }), (nonces, whoAnswers) => {

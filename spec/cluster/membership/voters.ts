@@ -1,6 +1,6 @@
 /**
- * Members on a simulated network that do nothing but agree on layouts: each with a disk that can be
- * crashed, and, one after the other, processes that vote. What a node adopts lies on its disk.
+ * A harness of simulated members that run only layout consensus. Each can be crashed and restarted,
+ * and persists the layouts that it adopts.
  */
 import { type Later, nothing } from '../../../lib/base/later.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
@@ -32,7 +32,7 @@ export function membersOf(layout: Layout): readonly Member[] {
   }));
 }
 
-/** One that differs by its weights, which mean nothing here. */
+/** Builds a proposal for the next version. `weight` serves only to tell proposals apart. */
 export function proposalOf(before: Layout, weight: number, layout: Partial<Layout> = {}): Proposal {
   const id = Buffer.alloc(8);
   id.writeUInt32BE(weight);
@@ -45,9 +45,12 @@ export class Parliament {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
   readonly voters: readonly Voter[];
-  /** What was ever adopted, by version; more than one text is a split ring. */
+  /**
+   * Every encoded layout ever adopted, by version. More than one per version means that consensus
+   * failed.
+   */
   readonly adopted = new Map<number, Set<string>>();
-  /** Of all that were adopted. */
+  /** The identifying weights of all adopted proposals. */
   readonly weights = new Set<number | undefined>();
 
   constructor(seed: number, count: number) {
@@ -82,7 +85,7 @@ export class Parliament {
     }
   }
 
-  /** All hear of the newest layout, as by pings. */
+  /** Propagates the newest layout to all voters, as pings would. */
   async meet(): Promise<void> {
     for (const voter of this.voters) {
       for (const other of this.voters) voter.learnFrom(other);
@@ -105,12 +108,12 @@ export class Voter {
   layout: Layout;
   isBusy = false;
   isUp = false;
-  /** Counts its processes. */
+  /** Incremented on every crash. */
   life = 0;
-  /** Peers that know more than this node, resp. less. */
+  /** Peers that this node was found to be behind, or ahead of. */
   readonly behind: PeerId[] = [];
   readonly ahead: PeerId[] = [];
-  /** Asks peers that know more, as a whole node would. */
+  /** If true, the voter fetches newer layouts from its peers, as a real node does. */
   learns = true;
   ballots: Ballots | undefined;
   transport: PeerTransport | undefined;
@@ -172,7 +175,7 @@ export class Voter {
     this.#parliament.network.crash(this.host);
   }
 
-  /** `OK`, `other` (another one's is decided), or the text of the error. */
+  /** Resolves with `OK`, `other` if a different proposal was chosen, or the error message. */
   propose(proposal: Proposal): Promise<string> {
     if (this.ballots === undefined) throw new Error('not started');
     return Promise.resolve(this.ballots.propose(proposal)).then(

@@ -25,7 +25,9 @@ const dialler = (over: Partial<Party> = {}) => new DiallerHandshake(party(dialle
 const acceptor = (over: Partial<Party> = {}) =>
   new AcceptorHandshake(party(acceptorId, over), () => firstToken);
 
-/** In pieces of so many bytes; the last step, and everything that was said on the way. */
+/**
+ * Feeds the bytes in chunks of `pieceBytes`. Returns the last step and everything sent in response.
+ */
 function feed(to: Handshake, bytes: Buffer, pieceBytes = 1000): { step: Step; said: Buffer } {
   const said: Buffer[] = [];
   let step: Step = { kind: 'more', send: Buffer.alloc(0) };
@@ -56,8 +58,8 @@ function refusal(step: Step): Pick<Refused, 'by' | 'refusal'> | string {
   return step.kind === 'refused' ? { by: step.by, refusal: step.refusal } : step.kind;
 }
 
-describe('the handshake of peers', () => {
-  it('tells both sides which node the other is, and the dialler the first token, however it is split', () => {
+describe('peer handshake', () => {
+  it('exchanges node IDs and the first token regardless of chunk boundaries', () => {
     for (const pieceBytes of [1, 2, 7, 50, 1000]) {
       const { dialled, accepted } = meet(dialler(), acceptor(), pieceBytes);
       expect(dialled).to.deep.include({ kind: 'done', peerId: acceptorId, token: firstToken });
@@ -65,12 +67,12 @@ describe('the handshake of peers', () => {
     }
   });
 
-  it('works without a secret on both sides', () => {
+  it('succeeds when neither side has a secret', () => {
     const { dialled, accepted } = meet(dialler({ secret: '' }), acceptor({ secret: '' }));
     expect([dialled.kind, accepted.kind]).to.deep.equal(['done', 'done']);
   });
 
-  it('refuses another secret, or one where there should be none; both learn why', () => {
+  it('rejects a mismatched or one-sided secret and reports the reason on both sides', () => {
     for (const [ours, theirs] of [
       ['one', 'two'],
       ['', 'two'],
@@ -82,7 +84,7 @@ describe('the handshake of peers', () => {
     }
   });
 
-  it('refuses another cluster-name before it names itself or proves anything', () => {
+  it('rejects a different cluster-name without revealing a node ID or proof', () => {
     const strange = dialler({ clusterName: 'other' });
     const { step, said } = feed(acceptor(), strange.opening());
     expect(step).to.deep.include({ kind: 'refused', refusal: 'cluster', theirs: 'other' });
@@ -90,7 +92,7 @@ describe('the handshake of peers', () => {
     expect(refusal(feed(strange, said).step)).to.deep.equal({ by: 'peer', refusal: 'cluster' });
   });
 
-  it('refuses another version; both learn why', () => {
+  it('rejects a different protocol version and reports the reason on both sides', () => {
     const hello = dialler().opening();
     hello[4] = 9;
     const { step, said } = feed(acceptor(), hello);
@@ -101,7 +103,7 @@ describe('the handshake of peers', () => {
     expect(refusal(feed(dialler(), answer).step)).to.deep.equal({ by: 'us', refusal: 'version' });
   });
 
-  it('knows strangers by their first byte, and says nothing to them', () => {
+  it('rejects other protocols at the first wrong byte without replying', () => {
     for (const text of ['G', 'PING\r\n', '*1\r\n$4\r\nPING\r\n', '\x16\x03\x01', 'RDYM']) {
       for (const side of [dialler(), acceptor()]) {
         const { step, said } = feed(side, Buffer.from(text, 'latin1'));
@@ -111,12 +113,12 @@ describe('the handshake of peers', () => {
     }
   });
 
-  it('refuses bytes beyond a message', () => {
+  it('rejects trailing bytes after a handshake message', () => {
     const hello = Buffer.concat([dialler().opening(), Buffer.from('x')]);
     expect(refusal(feed(acceptor(), hello).step)).to.deep.include({ refusal: 'stranger' });
   });
 
-  it('refuses the proofs of another session', () => {
+  it('rejects proofs replayed from another session', () => {
     const old = { dialler: dialler(), acceptor: acceptor() };
     const oldChallenge = feed(old.acceptor, old.dialler.opening()).said;
     const oldResponse = feed(old.dialler, oldChallenge).said;
@@ -127,7 +129,7 @@ describe('the handshake of peers', () => {
     expect(refusal(replayed)).to.deep.equal({ by: 'us', refusal: 'secret' });
   });
 
-  it('refuses its own proof sent back, with its own nonce and its own id', () => {
+  it('rejects a reflection of its own proof, nonce and ID', () => {
     const target = acceptor();
     const probe = dialler().opening();
     const challenge = feed(target, probe).said;
@@ -146,7 +148,7 @@ describe('the handshake of peers', () => {
     expect(refusal(feed(victim, mirror).step)).to.deep.include({ by: 'us', refusal: 'secret' });
   });
 
-  it('refuses as soon as one bit of what was said has changed on the way', () => {
+  it('rejects a challenge or response with any single bit flipped', () => {
     fc.assert(
       fc.property(
         fc.constantFrom('challenge', 'response'),
@@ -170,7 +172,7 @@ describe('the handshake of peers', () => {
     );
   });
 
-  it('never throws, and never ends well, on bytes of a stranger', () => {
+  it('never throws or authenticates on random input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.boolean(), (bytes, polite) => {
         const hello = polite ? [dialler().opening()] : [];

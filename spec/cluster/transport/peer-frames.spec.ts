@@ -35,7 +35,7 @@ function copyOf(frame: Frame): Frame {
   return { ...frame, body: Buffer.from(frame.body) };
 }
 
-/** Each chunk is overwritten once its turn is over, as sockets may do. */
+/** Overwrites each chunk after it is read, as a socket with a shared buffer would. */
 function readAll(reader: FrameReader, chunks: readonly Buffer[]): Frame[] {
   const read: Frame[] = [];
   for (const chunk of chunks) {
@@ -69,7 +69,7 @@ const splits = fc.array(
 );
 
 describe('peer frames', () => {
-  it('come out as they went in, however their bytes are split', () => {
+  it('round-trips frames regardless of chunk boundaries', () => {
     fc.assert(
       fc.property(frames, splits, (list, lengths) => {
         const reader = new FrameReader(mega);
@@ -80,7 +80,7 @@ describe('peer frames', () => {
     );
   });
 
-  it('of one turn leave as one part, long bodies as parts of their own, not copied', () => {
+  it('coalesces small frames into one buffer and passes large bodies without copying', () => {
     const writer = new FrameWriter();
     const long = Buffer.alloc(5000, 1);
     for (let id = 0; id < 10; id += 1) writer.write(7, id, 0, Buffer.from('short'));
@@ -95,7 +95,7 @@ describe('peer frames', () => {
     expect(writer.bytes).to.equal(0);
   });
 
-  it('give bodies as views of the chunk when they lie in it', () => {
+  it('returns the body as a view when a frame lies within one chunk', () => {
     const chunk = bytesOf([{ kind: 1, requestId: 2, token: 3, body: Buffer.from('body') }]);
     const reader = new FrameReader(mega);
     reader.push(chunk);
@@ -104,7 +104,7 @@ describe('peer frames', () => {
     expect(String(frame?.body)).to.equal('abdy');
   });
 
-  it('end the reading where one is longer than allowed, before its body comes', () => {
+  it('rejects an oversized frame before its body arrives', () => {
     const chunk = bytesOf([{ kind: 1, requestId: 2, token: 3, body: Buffer.alloc(100) }]);
     const reader = new FrameReader(100 + frameHeaderBytes - 1);
     expect(readAll(reader, [chunk.subarray(0, frameHeaderBytes)])).to.deep.equal([]);
@@ -113,7 +113,7 @@ describe('peer frames', () => {
     expect(readAll(exact, [chunk])).to.have.length(1);
   });
 
-  it('end the reading where one is shorter than its header', () => {
+  it('rejects a frame that is shorter than its header', () => {
     const reader = new FrameReader(mega);
     const whole = bytesOf([{ kind: 1, requestId: 2, token: 3, body: Buffer.alloc(0) }]);
     whole.writeUInt32BE(10, 0);
@@ -121,7 +121,7 @@ describe('peer frames', () => {
     expect(reader.fault).to.equal('a frame is too short');
   });
 
-  it('take memory for bytes that came, not for a length that was announced', () => {
+  it('allocates memory for the bytes received, not for the declared length', () => {
     const before = process.memoryUsage().arrayBuffers;
     const readers: FrameReader[] = [];
     for (let count = 0; count < 100; count += 1) {
@@ -135,7 +135,7 @@ describe('peer frames', () => {
     expect(readers).to.have.length(100);
   });
 
-  it('never make the reader throw, whatever the bytes', () => {
+  it('never throws on arbitrary input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), splits, (bytes, lengths) => {
         readAll(new FrameReader(1000), split(Buffer.from(bytes), lengths));

@@ -39,10 +39,10 @@ describe('peer links under faults', () => {
   afterEach(async () => {
     for (const { transport } of nodes) await rig.run(transport.stop());
     await rig.time.advance(10 * minuteMs);
-    expect(rig.time.eventsPending, 'something is left running').to.equal(0);
+    expect(rig.time.eventsPending, 'timers or events are still pending').to.equal(0);
   });
 
-  it('stay for an hour without a request, and tokens stay fresh', async () => {
+  it('keeps an idle link open for hours and its clock token fresh', async () => {
     const [a, b] = await pair();
     let lost = 0;
     a.transport.onDisconnected(() => {
@@ -66,7 +66,7 @@ describe('peer links under faults', () => {
     ['towards the peer', [0]],
     ['from the peer', [1]],
   ] as const) {
-    it(`are given up within 6 s when they are cut ${what}, and dialled again`, async () => {
+    it(`closes a link within 6 s when it is cut ${what}, then reconnects`, async () => {
       const [a, b] = await pair();
       for (const direction of directions) {
         rig.network.cut(hostOf(direction), hostOf(1 - direction));
@@ -85,7 +85,7 @@ describe('peer links under faults', () => {
     });
   }
 
-  it('hold for as long as members may be silent', async () => {
+  it('keeps a silent link open for the configured silence timeout', async () => {
     const [a, b] = await pair({ silenceMs: 20_000 });
     cutBoth(0, 1);
     await rig.time.advance(18_000);
@@ -94,7 +94,7 @@ describe('peer links under faults', () => {
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
   });
 
-  it('that break are dialled again at once, and calls wait for that', async () => {
+  it('redials a broken link immediately and queues calls meanwhile', async () => {
     const [a, b] = await pair();
     const events: string[] = [];
     a.transport.onDisconnected(() => events.push('lost'));
@@ -108,7 +108,7 @@ describe('peer links under faults', () => {
     expect(events).to.deep.equal(['lost', 'back']);
   });
 
-  it('to a process that has ended fail at once, and what waited was never sent', async () => {
+  it('promptly fails queued calls as unreachable when the peer process has exited', async () => {
     const [a, b] = await pair();
     let isUnreachable = false;
     a.transport.onUnreachable(() => {
@@ -122,20 +122,20 @@ describe('peer links under faults', () => {
     expect([isUnreachable, await rig.run(failure)]).to.deep.equal([true, 'unreachable']);
   });
 
-  it('leave once all that was to run before has run, also what is added by then', async () => {
+  it('runs all beforeFlush callbacks, including any added during the flush', async () => {
     const [a, b] = await pair();
     const ran: string[] = [];
     a.transport.beforeFlush(() => {
       ran.push('first');
       a.transport.beforeFlush(() => ran.push('added'));
     });
-    // Long before the next ping, which would send too.
+    // Stop well before the next ping, which would also trigger a flush.
     await rig.time.advance(1);
     expect(ran).to.deep.equal(['first', 'added']);
     expect(await rig.run(a.ask(b, 'still here'))).to.equal('still here');
   });
 
-  it('are given up when they are cut while no request is under way', async () => {
+  it('closes a link that is cut while no request is in flight', async () => {
     const [a, b] = await pair();
     await rig.time.advance(minuteMs);
     cutBoth(0, 1);
@@ -143,7 +143,7 @@ describe('peer links under faults', () => {
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
   });
 
-  it('that were accepted end a minute after the peer was last heard of', async () => {
+  it('closes an inbound link a minute after the last traffic from the peer', async () => {
     const [a] = await pair();
     expect(rig.network.socketsCount('n1')).to.equal(1);
     cutBoth(0, 1);
@@ -154,7 +154,7 @@ describe('peer links under faults', () => {
     expect(rig.network.socketsCount('n1')).to.equal(0);
   });
 
-  it('do not fall for a long silence of the own process', async () => {
+  it('keeps links open across a long local process pause', async () => {
     const [a, b] = await pair();
     let [lost, skippedMs] = [0, 0];
     const c = new Node(
@@ -183,7 +183,7 @@ describe('peer links under faults', () => {
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
   });
 
-  it('count how long a request was held up, and refuse it after a minute', async () => {
+  it('measures the age of a delayed request and rejects it after a minute', async () => {
     const [a, b] = await pair();
     const ages: number[] = [];
     b.transport.handle(2, ({ ageMs }) => {
@@ -207,7 +207,7 @@ describe('peer links under faults', () => {
     expect(await rig.run(a.ask(b, 'well again'))).to.equal('well again');
   });
 
-  it('live while a long request takes longer to arrive than any silence may last', async () => {
+  it('keeps a link open while a large request takes longer than the silence timeout', async () => {
     const slow = { isOn: false, freeAtMs: 0 };
     rig = simRig(1, {
       delayMs: (): number => {
@@ -231,7 +231,7 @@ describe('peer links under faults', () => {
     expect(lost).to.equal(0);
   });
 
-  it('lose at once what is under way when the peer crashes, and come back with it', async () => {
+  it('fails in-flight calls immediately when a peer crashes, and reconnects on restart', async () => {
     const [a, b] = await pair();
     b.transport.handle(2, () => new Deferred<Buffer>());
     const call = a.failure(b, 2, 30_000);
@@ -247,7 +247,7 @@ describe('peer links under faults', () => {
     expect(await rig.run(a.ask(next, 'back'))).to.equal('back');
   });
 
-  it('to a peer that is back are dialled at once when that is known', async () => {
+  it('skips the reconnect backoff when a peer is known to be back', async () => {
     const [a, b] = await pair();
     rig.network.crash('n1');
     await rig.run(b.transport.stop());
@@ -260,7 +260,7 @@ describe('peer links under faults', () => {
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
   });
 
-  it('of two addresses to one peer keep the newer, and the other when that breaks', async () => {
+  it('keeps the newer of two links to one peer and falls back to the other address', async () => {
     const [a, b] = await pair();
     const events: string[] = [];
     a.transport.onConnected((_, { host }) => events.push(`+${host}`));
@@ -279,7 +279,7 @@ describe('peer links under faults', () => {
     expect(await rig.run(a.ask(b, 'over the other'))).to.equal('over the other');
   });
 
-  it('between machines need a secret; both logs say so', async () => {
+  it('requires a secret between machines and logs the rejection on both sides', async () => {
     rig = simRig(1, { loopback: false });
     const [a, b] = [await start(0, { secret: '' }), await start(1, { secret: '' })];
     a.transport.dial(b.address);
@@ -296,7 +296,7 @@ describe('peer links under faults', () => {
     await rig.run(c.connected(d));
   });
 
-  it('take no more than 64 MB that the network does not take', async () => {
+  it('fails calls as overloaded once 64 MB are waiting to be sent', async () => {
     const [a, b] = await pair();
     rig.network.pause('n1');
     const body = Buffer.alloc(8 * mega);
@@ -313,7 +313,7 @@ describe('peer links under faults', () => {
     expect(await rig.run(a.ask(b, 'free again'))).to.equal('free again');
   });
 
-  it('are found by peers however many strangers say nothing', async () => {
+  it('accepts real peers despite a flood of idle unauthenticated connections', async () => {
     const b = await start(1);
     let ended = 0;
     for (let count = 0; count < 3000; count += 1) {
@@ -334,7 +334,7 @@ describe('peer links under faults', () => {
     expect(b.log.warnings).to.have.length(1);
   });
 
-  it('complain again of a stranger that comes again after ten minutes', async () => {
+  it('logs repeated invalid connections from one host once every ten minutes', async () => {
     const b = await start(1);
     for (let minute = 0; minute < 25; minute += 1) {
       await rig.run(stranger(rig.machine(2), b.address, [Buffer.from('GET / HTTP/1.1\r\n')]));
@@ -343,7 +343,7 @@ describe('peer links under faults', () => {
     expect(b.log.warnings).to.have.length(3);
   });
 
-  it('end every call once, and are all there again, whatever the network does', async () => {
+  it('settles every call exactly once and restores all links after random network faults', async () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       rig = simRig(seed);
       const random = rig.time.stream('spec');
@@ -399,7 +399,7 @@ describe('peer links under faults', () => {
     }
   });
 
-  it('end calls at their deadlines, to within 10 ms, whatever their order', async () => {
+  it('times out calls within 10 ms of their deadlines, in any order', async () => {
     const [a, b] = await pair();
     b.transport.handle(2, () => new Deferred<Buffer>());
     const lateMs: number[] = [];

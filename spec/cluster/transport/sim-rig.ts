@@ -1,4 +1,4 @@
-/** Transports over the simulated network, each on a machine of its own. */
+/** A harness that runs each transport on its own machine in the simulated network. */
 import type { Machine, TransportRig } from '../../contract/transport-contract.ts';
 import { SimNetwork, type SimNetworkOptions } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
