@@ -1,6 +1,6 @@
 /**
- * The structure of lib/, checked as text: floors, ports, purity, columns, names. Each rule is also
- * shown to find a planted fault, because a check that cannot fail proves nothing.
+ * Checks the source text of lib/ for import direction, cycles, injected I/O, purity and stale file
+ * references. Each check also runs on a deliberate violation to prove that it can fail.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, posix, relative } from 'node:path';
@@ -15,7 +15,7 @@ interface Source {
 /** The areas of lib/, lowest first. A file may import from its own area and from lower ones. */
 const areas = ['base', 'redis', 'model', 'storage', 'cluster', 'replication', 'commands', 'server'];
 
-/** What may come from outside, by file or folder; everything else imports nothing. */
+/** The external modules that each file or folder may import. Unlisted files may import none. */
 const packages: readonly (readonly [place: string, names: readonly string[]])[] = [
   ['redis/lua/compiler/compile.ts', ['node:vm']],
   ['base/hashable.ts', ['node:crypto']],
@@ -56,7 +56,10 @@ const packages: readonly (readonly [place: string, names: readonly string[]])[] 
   ['server/local-ring/main.ts', ['node:fs', 'node:url']],
 ];
 
-/** The real ports: opened by `server/launch/launch.ts` alone, besides their own folder. */
+/**
+ * Adapters for real I/O. Only `server/launch/launch.ts` and files in the same folder may import
+ * them.
+ */
 const ports = new Set([
   'base/runtime/system.ts',
   'base/runtime/process-view.ts',
@@ -65,7 +68,7 @@ const ports = new Set([
   'server/clients/resp-server.ts',
 ]);
 
-/** These may read clocks, set timers, or touch the process. */
+/** Files and folders that may use real clocks, timers or the `process` global. */
 const ambientAllowed = [
   'base/runtime/system.ts',
   'base/runtime/process-view.ts',
@@ -84,7 +87,7 @@ const ambient =
   /\b(Date\.now|new Date|Math\.random|setTimeout|setInterval|setImmediate|performance\.|process\.|queueMicrotask|console\.)/;
 
 const pure = /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|peer-frames|-core\.ts$/;
-/** base/later.ts is where promises and values meet. */
+/** Exempt from the purity check, because base/later.ts bridges promises and synchronous values. */
 const promiseAllowed = new Set(['base/later.ts']);
 
 function layerOf(path: string): number {
@@ -135,7 +138,7 @@ function importFaults({ path, text }: Source): string[] {
     const to = posix.normalize(posix.join(posix.dirname(path), target));
     const sameFolder = path.includes('/') && posix.dirname(to) === posix.dirname(path);
     if (ports.has(to) && path !== 'server/launch/launch.ts' && !sameFolder) {
-      return [`${path} opens the real door ${to}`];
+      return [`${path} must not import the I/O adapter ${to}`];
     }
     return layerOf(to) <= layerOf(path) ? [] : [`${path} must not import ${to}`];
   });
@@ -144,13 +147,13 @@ function importFaults({ path, text }: Source): string[] {
 function ambientFaults({ path, text }: Source): string[] {
   if (ambientAllowed.some((place) => path === place || path.startsWith(place))) return [];
   const found = ambient.exec(withoutComments(text));
-  return found ? [`${path} uses the ambient ${found[0]}`] : [];
+  return found ? [`${path} uses the global ${found[0]}`] : [];
 }
 
 function purityFaults({ path, text }: Source): string[] {
   if (!pure.test(path) || promiseAllowed.has(path)) return [];
   const found = /\b(async|await|Promise)\b/.exec(withoutComments(text));
-  return found ? [`${path} is pure and must not hold ${found[0]}`] : [];
+  return found ? [`${path} must stay synchronous but uses ${found[0]}`] : [];
 }
 
 function sourcesIn(folder: string): readonly Source[] {
@@ -166,25 +169,25 @@ function sourcesIn(folder: string): readonly Source[] {
 const sources = sourcesIn('lib');
 const files = ['lib', 'spec'].flatMap((top) => sourcesIn(top).map(({ path }) => `/${top}/${path}`));
 
-/** Files that comments name, with or without their folder. */
+/** Reports comments that refer to a nonexistent file, by either name or path. */
 function nameFaults({ path, text }: Source): string[] {
   const comments = text.match(/\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*$/gm) ?? [];
   const names = comments.join('\n').match(/(?<![\w./-])[\w/-]*\w\.ts\b/g) ?? [];
   return names
     .filter((name) => !files.some((file) => file.endsWith(`/${name}`)))
-    .map((name) => `${path} names ${name}, which is not there`);
+    .map((name) => `${path} refers to ${name}, which does not exist`);
 }
 
 describe('the structure of lib', () => {
-  it('imports only from lower floors and takes packages only through their ports', () => {
+  it('never imports from a higher area, and imports packages only where they are allowed', () => {
     expect(sources.flatMap(importFaults)).to.deep.equal([]);
   });
 
-  it('reads no ambient clock, timer, randomness or process outside the ports', () => {
+  it('uses global clocks, timers, randomness and process state only in I/O adapters', () => {
     expect(sources.flatMap(ambientFaults)).to.deep.equal([]);
   });
 
-  it('holds no promise on the pure floors and in cores', () => {
+  it('uses no promises in pure modules', () => {
     expect(sources.flatMap(purityFaults)).to.deep.equal([]);
   });
 
@@ -205,7 +208,7 @@ describe('the structure of lib', () => {
     expect(findCycles([a, c], posix.dirname)).to.deep.equal(['x -> y -> x']);
   });
 
-  it('names only files that are there', () => {
+  it('has no comments that refer to missing files', () => {
     expect(sources.flatMap(nameFaults)).to.deep.equal([]);
   });
 
@@ -221,7 +224,7 @@ describe('the structure of lib', () => {
       importFaults,
     ],
     [
-      'a real door in node.ts',
+      'an import of an I/O adapter in node.ts',
       {
         path: 'server/node/node.ts',
         text: "import { x } from '../../storage/engine/level/level-storage.ts';",
@@ -229,23 +232,23 @@ describe('the structure of lib', () => {
       importFaults,
     ],
     [
-      'ambient randomness',
+      'a direct call to Math.random',
       { path: 'replica/a.ts', text: 'const x = Math.random();' },
       ambientFaults,
     ],
     [
-      'an async core',
+      'an async function in a pure module',
       { path: 'replication/coordinator/common/get-core.ts', text: 'async function get() {}' },
       purityFaults,
     ],
     [
-      'the name of a file that is gone',
+      'a comment that refers to a missing file',
       { path: 'base/a.ts', text: '/** As in storage/gone.ts and base/later.ts. */' },
       nameFaults,
     ],
   ];
   for (const [name, source, check] of planted) {
-    it(`would find ${name}`, () => {
+    it(`detects ${name}`, () => {
       expect(check(source)).to.have.length(1);
     });
   }

@@ -1,4 +1,7 @@
-/** Clients that wait for an element at another node than the first owner of its key. */
+/**
+ * Tests blocking commands, in particular for clients that are not connected to the key's
+ * coordinator.
+ */
 import { expect } from 'chai';
 import { pause } from '../../lib/base/runtime/ports.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -6,7 +9,10 @@ import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
 
-/** Those that are still waiting a second after `push` has been answered. */
+/**
+ * Blocks one client on each key, runs `scenario`, and returns the keys whose clients are still
+ * blocked one second after the pushes were acknowledged.
+ */
 async function sleepersAfter(ring: SimRing, trouble: (push: () => void) => Promise<void>) {
   const waiting = new Set(keys);
   for (const key of keys) {
@@ -22,9 +28,9 @@ async function sleepersAfter(ring: SimRing, trouble: (push: () => void) => Promi
   return [...waiting];
 }
 
-describe('a client that waits for several keys', () => {
+describe('a client blocked on several keys', () => {
   for (const nodes of [1, 3]) {
-    it(`leaves an element to one that has waited longer, on ${nodes} nodes`, async () => {
+    it(`does not take an element ahead of a client that blocked earlier (${nodes} nodes)`, async () => {
       const ring = await new SimRing(6, { nodes }).found();
       const answers: PromiseLike<unknown>[] = [];
       for (const names of [['{q}b'], ['{q}b', '{q}c']]) {
@@ -41,9 +47,9 @@ describe('a client that waits for several keys', () => {
   }
 });
 
-describe('a client that waits for a key', () => {
+describe('a client blocked on one key', () => {
   for (const line of ['BLPOP queue 0', 'XREAD BLOCK 0 STREAMS log $']) {
-    it(`can be unblocked while the ring is still being asked: ${line}`, async () => {
+    it(`can be unblocked while its initial read is still in flight: ${line}`, async () => {
       const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => 5 } }).found();
       const session = ring.session(0);
       const answer = ring.begin(0, session, ...line.split(' '));
@@ -54,7 +60,7 @@ describe('a client that waits for a key', () => {
     });
   }
 
-  it('is woken by a first owner that has restarted within a moment', async () => {
+  it('is woken by a push after the coordinator restarts quickly', async () => {
     const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => 0.1 } }).found();
     const sleepers = await sleepersAfter(ring, async (push) => {
       await ring.time.run(ring.stop(1).then(() => ring.start(1)));
@@ -64,12 +70,12 @@ describe('a client that waits for a key', () => {
     expect(sleepers).to.deep.equal([]);
   });
 
-  it('is woken though the link breaks that calls it', async () => {
+  it('is woken even if the peer link drops while the notification is in flight', async () => {
     const wayMs = 5;
     const ring = await new SimRing(5, { nodes: 3, network: { delayMs: () => wayMs } }).found();
     const sleepers = await sleepersAfter(ring, async (push) => {
       push();
-      // To the first owner, and from there to a quorum and back.
+      // One hop to the coordinator, plus its round trip to a quorum.
       await ring.time.advance(3 * wayMs);
       ring.reset(0, 2);
     });
@@ -77,7 +83,7 @@ describe('a client that waits for a key', () => {
   });
 });
 
-describe('as many elements as workers, which all come within moments at any node', () => {
+describe('equal numbers of pushes and blocking reads racing on random nodes', () => {
   const queues = [
     ['BLPOP q 0', 'RPUSH q #'],
     ['BLPOP {q}other q 0', 'RPUSH q #'],
@@ -89,7 +95,7 @@ describe('as many elements as workers, which all come within moments at any node
     ],
   ] as const;
   for (const [take, give, first = 'PING'] of queues) {
-    it(`leave none waiting: ${take}`, async () => {
+    it(`leave no client blocked: ${take}`, async () => {
       const random = new SeededRandom(7);
       const network = { delayMs: () => 0.1 + random.below(4) ** 2 };
       const ring = await new SimRing(7, { nodes: 3, network }).found();
@@ -108,7 +114,7 @@ describe('as many elements as workers, which all come within moments at any node
   }
 });
 
-describe('a key of which most owners are down', () => {
+describe('blocking commands on a key that has lost its quorum', () => {
   let ring: SimRing;
   let sound: string;
   let lacking: string;
@@ -126,13 +132,13 @@ describe('a key of which most owners are down', () => {
     for (const index of [3, 4]) await ring.time.run(ring.stop(index));
   });
 
-  it('does not hide the elements of other keys from a client that waits for all', async () => {
+  it('pops from an available key when another key of the BLPOP is unavailable', async () => {
     await ring.run(0, 'RPUSH', sound, 'a', 'b');
     expect(await ring.run(0, 'BLPOP', lacking, sound, 1)).to.deep.equal([sound, 'a']);
     expect(await ring.run(1, 'BLPOP', sound, lacking, 1)).to.deep.equal([sound, 'b']);
   });
 
-  it('does not cost a client its place in the line of another key', async () => {
+  it('keeps the position of a client in the wait queue of its other, available key', async () => {
     const oldest = ring.connect(0).send('BLPOP', sound, lacking, 2);
     await ring.time.advance(100);
     const quicker = ring.connect(1);
@@ -144,7 +150,7 @@ describe('a key of which most owners are down', () => {
     expect(await ring.time.run(oldest)).to.deep.equal([sound, 'c']);
   });
 
-  it('as the target of a move holds up no other client, and is used once they are back', async () => {
+  it('serves other clients while a BRPOPLPUSH destination is unavailable, and completes the move later', async () => {
     const moves = [0, 1].map((at) => ring.connect(at).send('BRPOPLPUSH', sound, lacking, 0));
     await ring.time.advance(100);
     const popped = ring.connect(2).send('BLPOP', sound, 2);
@@ -160,8 +166,8 @@ describe('a key of which most owners are down', () => {
   });
 });
 
-describe('hundreds of clients that wait', () => {
-  it('are all served after their node has stood still, a few at a time', async () => {
+describe('hundreds of blocked clients', () => {
+  it('are all served in small batches after their node resumes from a pause', async () => {
     const ring = await new SimRing(9, { nodes: 3, network: { delayMs: () => 2 } }).found();
     const inboxes = Array.from({ length: 300 }, (_, at) => `inbox ${at}`);
     const servedAtMs: number[] = [];
@@ -175,7 +181,7 @@ describe('hundreds of clients that wait', () => {
       Promise.all(inboxes.map((key) => ring.begin(1, ring.session(1), 'RPUSH', key, 'job'))),
     );
     ring.resume(0);
-    await ring.until(() => servedAtMs.length === inboxes.length, 5000, 'all are served');
+    await ring.until(() => servedAtMs.length === inboxes.length, 5000, 'all clients are served');
     const [firstMs = 0] = servedAtMs;
     expect((servedAtMs.at(-1) ?? 0) - firstMs).to.be.above(100);
   });

@@ -1,4 +1,4 @@
-/** WAIT over a ring, behind each way in which a connection can write. */
+/** Tests WAIT in a ring after each kind of write that a connection can issue. */
 import { expect } from 'chai';
 import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
@@ -13,7 +13,7 @@ const setting = "redis.call('SET', KEYS[1] or ARGV[1], 1)";
 const library = `#!lua name=waits
 redis.register_function('put', function(keys) return redis.call('SET', keys[1], 1) end)`;
 
-/** Each begins with a list under the key. */
+/** Requests for each kind of write. The key initially holds a list. */
 const ways: { readonly [way: string]: (key: string) => readonly Request[] } = {
   SET: (key) => [['SET', key, 1]],
   MSETNX: (key) => [['MSETNX', `${key}:a`, 1, `${key}:b`, 2]],
@@ -49,7 +49,7 @@ describe('WAIT in a ring with a node down', () => {
     await ring.time.advance(5000);
   });
 
-  it('does not ask about keys that a connection has only read', async () => {
+  it('ignores keys that the connection has only read', async () => {
     await ring.run(0, 'HSET', 'read', 'field', 1);
     for (const node of [0, 1]) {
       const run = clientAt(ring, node);
@@ -59,7 +59,7 @@ describe('WAIT in a ring with a node down', () => {
   });
 
   for (const [way, requests] of Object.entries(ways)) {
-    it(`counts one other copy behind ${way} as the first write of a connection`, async () => {
+    it(`counts one replica when the first write of the connection is ${way}`, async () => {
       for (const node of [0, 1]) {
         const key = `key of ${way}`;
         await ring.run(node, 'FLUSHALL');
@@ -72,8 +72,8 @@ describe('WAIT in a ring with a node down', () => {
   }
 });
 
-describe('WAIT behind a change of elements', () => {
-  it('counts an owner that has the key only once it has the change too', async () => {
+describe('WAIT after a collection update', () => {
+  it('counts a replica only once it has the new element, not just the key', async () => {
     const ring = await new SimRing(48, { nodes: 3 }).found();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'cart')) as readonly string[];
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
@@ -88,7 +88,7 @@ describe('WAIT behind a change of elements', () => {
   });
 });
 
-describe('WAIT behind more keys than a connection remembers', () => {
+describe('WAIT after writing more keys than a connection tracks', () => {
   async function crowded(ring: SimRing, node: number): Promise<ReturnType<typeof clientAt>> {
     const run = clientAt(ring, node);
     const pairs = Array.from({ length: writtenKeysMax + 1 }, (_, at) => [`key ${at}`, at]);
@@ -102,7 +102,7 @@ describe('WAIT behind more keys than a connection remembers', () => {
   }
 
   for (const nodes of [3, 5]) {
-    it(`counts the last owner of ${nodes} nodes only once it has the last write`, async () => {
+    it(`counts a lagging replica only once it has the latest write (${nodes} nodes)`, async () => {
       const ring = await new SimRing(49, { nodes }).found();
       const [first = 0, second = 0, third = 0] = await ownersOf(ring, 'last');
       const run = await crowded(ring, second);
@@ -117,7 +117,7 @@ describe('WAIT behind more keys than a connection remembers', () => {
     });
   }
 
-  it('does not count owners that are alike because a write is still a hint', async () => {
+  it('does not count owners that match each other while the write exists only as hints', async () => {
     const ring = await new SimRing(50, { nodes: 5 }).found();
     const owners = await ownersOf(ring, 'last');
     const run = await crowded(ring, [0, 1, 2, 3, 4].find((node) => !owners.includes(node)) ?? 0);

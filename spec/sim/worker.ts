@@ -1,4 +1,4 @@
-/** A process that runs the seeds it is sent and sends back what came of them. */
+/** Simulator worker process. Runs the seeds that its parent sends and reports each outcome. */
 import type { Order, Report } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
 

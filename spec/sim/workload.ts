@@ -1,8 +1,8 @@
 /**
- * What clients ask in a run: operations with their times, drawn before it begins. A key has a role,
- * its name says which: a record that only one kind of load touches is checked more strictly.
+ * Generates the timed client operations of a simulation before it starts. The prefix of a key names
+ * its role. A key that receives only one kind of workload can be checked more strictly.
  *
- * Operations of one group leave their client together: as a pipeline, or between MULTI and EXEC.
+ * A client sends the operations of one group together, either pipelined or inside MULTI/EXEC.
  */
 import type { SeededRandom } from './seeded-random.ts';
 
@@ -34,28 +34,28 @@ const operationKinds = [
 export type OperationKind = (typeof operationKinds)[number];
 
 export interface Operation {
-  /** Unique; part of what is written. */
+  /** Unique id, embedded in the written value. */
   readonly id: number;
   readonly atMs: number;
   readonly client: number;
   readonly node: number;
   readonly kind: OperationKind;
   readonly key: string;
-  /** The second key, of those that have one. */
+  /** The second key of a two-key operation. */
   readonly other: string;
-  /** Which of the contexts that the client remembers of this key. */
+  /** Selects which of the client's saved causal contexts for this key is sent. */
   readonly context: 'last' | 'stale' | 'none';
   readonly ttlMs: number;
-  /** Operations of a client that have this in common go together. */
+  /** Operations of one client with the same group number are sent together. */
   readonly group: number;
   readonly together: 'pipeline' | 'exec';
 }
 
-/** What a client has set for each of its connections. */
+/** Settings that a client applies to each of its connections. */
 export interface ClientTraits {
-  /** DYN.QUORUM. */
+  /** R and W, as set with DYN.QUORUM. */
   readonly quorum?: readonly [r: number, w: number];
-  /** DYN.CONTEXT TRACK. */
+  /** True if the client enables DYN.CONTEXT TRACK. */
   readonly tracks: boolean;
 }
 
@@ -141,7 +141,7 @@ const roleOperations: RoleWeights = {
     ['get', 1],
   ],
 };
-/** What a seed multiplies the usual rates by. */
+/** Factors by which a seed randomly scales the default rates (swarm testing). */
 export const swarmRates = [0.3, 1, 1, 3] as const;
 
 const roles = Object.keys(roleOperations) as KeyRole[];
@@ -150,11 +150,14 @@ export function roleOf(key: string): KeyRole {
   return roles.find((role) => key.startsWith(role)) ?? 'mixed';
 }
 
-/** The checks of the others allow no writes from elsewhere. */
+/**
+ * Roles whose keys may be combined in one operation. The checks for all other roles assume that no
+ * other workload writes to their keys.
+ */
 const open: readonly KeyRole[] = ['mixed', 'plain'];
-/** One at a time: each waits for answers of its own. */
+/** Operations that are never grouped, because each must wait for its own replies. */
 const alone: readonly OperationKind[] = ['exchange', 'scan', 'keys', 'flush'];
-/** Not between MULTI and EXEC. */
+/** Operations that are never sent inside MULTI/EXEC. */
 const outside: readonly OperationKind[] = [...alone, 'wait', 'rename', 'copy'];
 
 export interface Load {
@@ -165,12 +168,12 @@ export interface Load {
   readonly keys: number;
   readonly flushes: boolean;
   readonly scans: boolean;
-  /** Half of the operations come right after this moment. */
+  /** If set, half of the operations arrive in a burst that starts at this time. */
   readonly rushAtMs?: number | undefined;
 }
 
 export function drawOperations(random: SeededRandom, load: Load): Operation[] {
-  // Siblings that nobody has seen live on until their partition comes back.
+  // Blind writes supersede nothing, so their siblings survive until the partition moves back.
   const isBlind = load.rushAtMs !== undefined && random.chance(0.7);
   const keys = Array.from({ length: load.keys }, (_, index) => {
     const role = random.pick(isBlind ? (['dyn'] as const) : roles);
@@ -194,7 +197,8 @@ export function drawOperations(random: SeededRandom, load: Load): Operation[] {
     const size = grows && !alone.includes(first.kind) ? random.between(2, 5) : 1;
     const shared = { atMs, group, together, client: random.below(load.clients) } as const;
     const node = random.below(load.nodes);
-    // What a transaction writes to one key twice is stored once, so no disk knows the first value.
+    // A transaction must not write a key twice: only the last value is stored, so the checker would
+    // find the first value on no disk.
     const used: string[] = [];
     for (let at = 0; at < size; at += 1) {
       const free = together === 'exec' ? keys.filter((name) => !used.includes(name)) : keys;
@@ -221,7 +225,7 @@ export function drawOperations(random: SeededRandom, load: Load): Operation[] {
   return operations;
 }
 
-/** Each seed has some kinds of operations more often than others, and some not at all. */
+/** Randomizes the operation mix, so that each seed favours some operations and omits others. */
 function drawWeights(random: SeededRandom): RoleWeights {
   const rates = new Map(operationKinds.map((kind) => [kind, random.pick([0, ...swarmRates])]));
   const drawn = roles.map((role) => {
@@ -249,7 +253,7 @@ function drawKind(
   return { key, kind: weighted(random, weights[roleOf(key)]) };
 }
 
-/** Behind another operation of its group, mostly of the same key. */
+/** Picks a follow-up operation for a group, usually on the same key. */
 function drawNext(
   random: SeededRandom,
   {
@@ -270,7 +274,7 @@ function drawNext(
   return { key, kind: refused.includes(kind) ? 'get' : kind };
 }
 
-/** Another key that operations of this one's role may touch. */
+/** Picks a second key whose role is compatible with the role of `key`. */
 function drawOther(random: SeededRandom, keys: readonly string[], key: string): string {
   const role = roleOf(key);
   const spare = role === 'moved' ? 'moved99' : role === 'tag' ? 'tag{t}99' : 'plain99';

@@ -1,6 +1,7 @@
 /**
- * Holds the answers of this server against those of redis-server, byte by byte: written dialogues
- * in RESP2 and RESP3, and random ones. What is meant to differ has a reason, and must really differ.
+ * Differential tests that compare this server's replies with those of redis-server byte for byte,
+ * using scripted and random command sequences in RESP2 and RESP3. Each expected difference needs a
+ * reason, and the test fails if the replies turn out to match.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -9,17 +10,24 @@ import { describeWith, useRedis, useServer } from './server-process.ts';
 import { type Protocol, transcribe } from './transcript.ts';
 
 export interface Comparison {
-  /** In the notation of `transcript.ts`; each begins with an empty db 0 and new connections. */
+  /**
+   * Scripts in the notation of `transcript.ts`. Each starts with an empty db 0 and new connections.
+   */
   readonly scenarios: { readonly [title: string]: string };
-  /** Lines of one dialogue, which two servers can answer alike. */
+  /** Generates random command sequences for which both servers should give identical replies. */
   readonly random?: fc.Arbitrary<readonly string[]>;
-  /** Requests as they are written in the scenarios, each with its reason. */
+  /**
+   * Maps a request, as written in a scenario, to the reason why its replies are expected to differ.
+   */
   readonly meantToDiffer?: ReadonlyMap<string, string>;
-  /** Classes of key events that the scenarios cause on both, in the same order for each key. */
+  /**
+   * Keyspace notification classes to compare. Both servers must emit the same events in the same
+   * order for each key.
+   */
   readonly events?: string;
 }
 
-/** Commands on different keys may overtake each other. */
+/** Sorts notifications by channel, because commands on different keys may be reordered. */
 function byChannel(messages: readonly string[]): readonly string[] {
   const channelOf = (message: string): string => message.split('\r\n')[5] ?? '';
   return messages.toSorted((a, b) => channelOf(a).localeCompare(channelOf(b)));
@@ -34,7 +42,7 @@ export function compareWithRedis(title: string, comparison: Comparison): void {
   const alike = (entries: readonly string[]): string[] =>
     entries.map((entry) => reasonOf(entry) ?? entry);
 
-  describeWith('redis-server', `${title} beside redis-server`, () => {
+  describeWith('redis-server', `${title} compared with redis-server`, () => {
     const server = useServer('--enable-debug-command', 'yes');
     const redis = useRedis();
     beforeEach(async () => {
@@ -49,13 +57,15 @@ export function compareWithRedis(title: string, comparison: Comparison): void {
           expect(alike(ours)).to.deep.equal(alike(theirs));
           for (const [index, entry] of ours.entries()) {
             if (reasonOf(entry) === undefined) continue;
-            expect(entry, 'meant to differ, and does not').to.not.equal(theirs[index]);
+            expect(entry, 'expected a known difference, but the replies match').to.not.equal(
+              theirs[index],
+            );
           }
         });
       }
 
       if (events === undefined) continue;
-      it(`${name}, as events`, async () => {
+      it(`${name} (keyspace notifications)`, async () => {
         const theirs = await keyEventsOf(redis().port, dialogue, `K${events}`);
         const ours = await keyEventsOf(server().port, dialogue, `K${events}`);
         expect(byChannel(ours)).to.deep.equal(byChannel(theirs));
@@ -63,7 +73,7 @@ export function compareWithRedis(title: string, comparison: Comparison): void {
     }
 
     if (random === undefined) return;
-    it('random dialogues', async () => {
+    it('gives the same replies as Redis to random command sequences', async () => {
       await fc.assert(
         fc.asyncProperty(random, fc.constantFrom(...protocols), async (lines, protocol) => {
           const dialogue = ['FLUSHALL', ...lines].join('\n');

@@ -1,6 +1,6 @@
 /**
- * The data commands on a workbench: a `Frame` with one client. Requests are overwritten in the next
- * turn, as the read buffer of a socket is, so a handler that keeps borrowed bytes is found out.
+ * Test harness for data commands: a `FakeNode` with one client. Request buffers are overwritten on
+ * the next tick, like a socket's read buffer, to expose handlers that retain borrowed bytes.
  */
 import { expect } from 'chai';
 import type { Session } from '../../lib/commands/session/session.ts';
@@ -39,7 +39,7 @@ export class CommandBench {
     return plain(await reply);
   }
 
-  /** Runs commands written as lines, `""` being the empty word, and checks each answer. */
+  /** Runs each command line and asserts its reply. `""` stands for an empty argument. */
   async answers(script: readonly (readonly [line: string, answer: unknown])[]): Promise<void> {
     for (const [line, answer] of script) {
       const words = line.split(' ').map((word) => (word === '""' ? '' : word));

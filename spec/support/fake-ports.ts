@@ -1,7 +1,7 @@
 /**
- * What commands need of the floors above, made by hand: time that moves when told, clients without
- * sockets, the real directives. `Frame` puts the real dispatcher and command table over them and a
- * coordinator in memory.
+ * Fake dependencies for command tests: a manual clock, clients without sockets and the real
+ * configuration. `FakeNode` combines them with the real dispatcher, the real command table and an
+ * in-memory coordinator.
  */
 
 import { emptyBytes } from '../../lib/base/bytes.ts';
@@ -56,7 +56,7 @@ const selfId = '1'.repeat(40);
 
 class FakeClient implements Client {
   readonly session: Session;
-  /** What it was sent without a request for it. */
+  /** Push messages that were sent to this client. */
   readonly messages: unknown[] = [];
   killed: 'now' | 'after-replies' | undefined;
   usage: ClientUse = { fd: 8, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
@@ -98,12 +98,15 @@ const processView: ProcessView = {
   eventLoopDelayP99Ms: 1,
 };
 
-/** The users as the directives say. */
+/** Creates the ACL users defined by the configuration. */
 export function usersOf(settings: Config): Users {
   return new Users(settings, new ManualTime().system(), catalogue);
 }
 
-/** What a simulated process gives its node. The clients speak to the dispatcher itself. */
+/**
+ * Creates the process-level dependencies of a simulated node. Simulated clients call the dispatcher
+ * directly.
+ */
 export function processPorts(clients = new ClientRegistry()) {
   return {
     clients,
@@ -114,11 +117,11 @@ export function processPorts(clients = new ClientRegistry()) {
     clientPort: 6379,
     process: () => processView,
     shutdown: () => {},
-    restart: () => Promise.reject(new Error('a simulated process does not start itself anew')),
+    restart: () => Promise.reject(new Error('a simulated process cannot restart itself')),
   };
 }
 
-/** One node as its clients see it: the whole command table, no socket, no disk. */
+/** A node that serves the full command table without sockets or a disk. */
 export class Frame {
   readonly time = new ManualTime();
   readonly settings = new Config();
@@ -143,7 +146,7 @@ export class Frame {
     [{ id: selfId, host: '127.0.0.1', port: 6379, peerPort: 16379, state: 'up' }],
     selfId,
   );
-  /** The specs of changes put their own here. */
+  /** Stubs that tests of ring changes replace. */
   readonly changes: { -readonly [Name in keyof RingChanges]: RingChanges[Name] } = {
     join: noChange,
     leave: noChange,
@@ -152,12 +155,12 @@ export class Frame {
     plan: noChange,
   };
   keysInSlot: KeyspacePort['keysInSlot'] = () => 0;
-  /** Why the node must not serve. */
+  /** When set, the node rejects commands with this error. */
   refusal: ReturnType<HealthPort['refusal']>;
   outage: ReturnType<HealthPort['outage']>;
-  /** The specs of batches that travel put a transport here. */
+  /** Stub that tests of forwarded batches replace with a transport. */
   delegate: ClusterPort['delegate'] = () => {
-    throw new Error('no peer is expected');
+    throw new Error('unexpected request to a peer');
   };
   shutdowns = 0;
   resets = 0;
@@ -168,9 +171,9 @@ export class Frame {
       readonly n?: number;
       readonly rows?: readonly Command[];
       readonly password?: string;
-      /** Name and words, as in a file. */
+      /** Each entry is a directive name followed by its arguments, as in a configuration file. */
       readonly directives?: readonly (readonly [string, ...string[]])[];
-      /** Shared by frames that are nodes of one ring. */
+      /** Pass the same coordinator to several fake nodes to model a ring. */
       readonly coordinator?: MemoryCoordinator;
     } = {},
   ) {
@@ -191,7 +194,9 @@ export class Frame {
     return session;
   }
 
-  /** Starts a request: the words of `line`, or exactly `args`. */
+  /**
+   * Starts a request. Without `args`, `line` is split on spaces; otherwise it is the command name.
+   */
   start(session: Session, line: string, ...args: readonly (string | Buffer)[]): Later<Reply> {
     const words = args.length === 0 ? line.split(' ') : [line, ...args];
     return this.dispatcher.execute(
@@ -200,15 +205,18 @@ export class Frame {
     );
   }
 
-  /** The reply as plain data: `+status`, `-error`, `*nil` for a null array, undefined for silence. */
+  /**
+   * Runs a request and returns the reply as plain data: `+status`, `-error`, `*nil` for a null
+   * array, or undefined for no reply.
+   */
   async run(session: Session, line: string, ...args: readonly string[]): Promise<unknown> {
     return plain(await this.start(session, line, ...args));
   }
 
-  /** The same for a request that must be answered at once. */
+  /** Like `run`, but throws unless the reply is synchronous. */
   now(session: Session, line: string, ...args: readonly string[]): unknown {
     const reply = this.start(session, line, ...args);
-    if (isLater(reply)) throw new Error(`${line} was not answered at once`);
+    if (isLater(reply)) throw new Error(`${line} did not reply synchronously`);
     return plain(reply);
   }
 
@@ -322,7 +330,7 @@ export class Frame {
 }
 
 function noChange(): never {
-  throw new Error('no change of the ring is expected');
+  throw new Error('unexpected ring change');
 }
 
 export function plain(reply: Reply): unknown {

@@ -1,7 +1,7 @@
 /**
- * What every spec file runs under. Properties draw the same examples each time; `SEED=random` draws
- * new ones, and `SEED=7` repeats a failure that names the seed 7. A file that leaves a process or a
- * socket behind fails.
+ * Mocha root hooks for all spec files. Property tests use a fixed seed by default; `SEED=random`
+ * picks a new seed, and `SEED=7` reproduces a failure that reported seed 7. A file fails if it
+ * leaks a process or a socket.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
@@ -10,7 +10,7 @@ import { killAll, removeDirectories } from './server-process.ts';
 
 const seed = process.env['SEED'] ?? '1';
 
-/** Open handles, in the words of Node, that would keep the test process alive. */
+/** Node.js handle types that would keep the test process alive. */
 const lasting = new Set(['TCPServerWrap', 'TCPSocketWrap', 'PipeConnectWrap', 'ProcessWrap']);
 const closingMsMax = 2000;
 const lookMs = 10;
@@ -23,12 +23,12 @@ export const mochaHooks: RootHookObject = {
   async afterAll() {
     const running = killAll();
     removeDirectories();
-    // What was closed last may take a few turns.
+    // Handles that were just closed may take a few ticks to disappear.
     for (let ms = 0; ms < closingMsMax && openHandles().length > 0; ms += lookMs) {
       await delay(lookMs);
     }
     const left = [...running, ...openHandles()];
-    if (left.length > 0) throw new Error(`left behind: ${left.join(', ')}`);
+    if (left.length > 0) throw new Error(`leaked processes or handles: ${left.join(', ')}`);
   },
 };
 

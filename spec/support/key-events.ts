@@ -2,8 +2,8 @@ import { RawClient } from './raw-client.ts';
 import { transcribe } from './transcript.ts';
 
 /**
- * What a server tells of a dialogue to a client that listens for key events, as it came. `classes`:
- * those of notify-keyspace-events.
+ * Runs a command script and returns the raw keyspace notifications that it triggers. `classes` is
+ * the value for notify-keyspace-events.
  */
 export async function keyEventsOf(
   port: number,

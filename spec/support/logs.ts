@@ -1,4 +1,4 @@
-/** Logs for specs: one that says nothing, and one that remembers. */
+/** Silent and recording loggers for tests. */
 import { Deferred } from '../../lib/base/later.ts';
 import type { Log } from '../../lib/base/runtime/ports.ts';
 
@@ -9,7 +9,7 @@ export const silentLog: Log = {
   warning: () => undefined,
 };
 
-/** Keeps what was logged as `level message fields`, and tells when a line comes. */
+/** Records log lines as `level message fields` and lets tests wait for a matching line. */
 export class LogBook implements Log {
   readonly lines: string[] = [];
   #waiting: { readonly pattern: RegExp; readonly done: Deferred<string> }[] = [];
@@ -31,7 +31,7 @@ export class LogBook implements Log {
     return this.lines.filter((line) => line.startsWith('warning'));
   }
 
-  /** The next line like this. */
+  /** Resolves with the next logged line that matches `pattern`. */
   line(pattern: RegExp): Deferred<string> {
     const done = new Deferred<string>();
     this.#waiting.push({ pattern, done });

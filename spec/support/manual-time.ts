@@ -1,6 +1,6 @@
 /**
- * A clock that stands still until a spec moves it, for code that otherwise runs for real: over
- * sockets, or with promises that the spec settles. Whole rings run in `sim/virtual-time.ts`.
+ * A clock that advances only when a test tells it to, for code that otherwise uses real sockets or
+ * promises. Simulations of whole rings use `sim/virtual-time.ts` instead.
  */
 import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
 import { realSystem } from '../../lib/base/runtime/system.ts';
@@ -11,9 +11,9 @@ interface Entry {
   readonly run: () => void;
 }
 
-/** Both clocks show the same. */
+/** A manually advanced clock whose wall time and monotonic time are always equal. */
 export class ManualTime implements Clock, Timers {
-  /** Calls of `soon`. */
+  /** Number of calls to `soon`. */
   turns = 0;
   #nowMs = 1_767_225_600_000;
   readonly #entries = new Set<Entry>();
@@ -48,7 +48,7 @@ export class ManualTime implements Clock, Timers {
     return { cancel: () => next.cancel() };
   }
 
-  /** The real one. */
+  /** Schedules `run` on the real event loop. */
   soon(run: () => void): void {
     this.turns += 1;
     setImmediate(run);
@@ -58,7 +58,7 @@ export class ManualTime implements Clock, Timers {
     return this.#entries.size;
   }
 
-  /** Runs what becomes due, in its order, and lets promises settle in between. */
+  /** Advances the clock, firing due timers in order and letting promises settle between them. */
   async advance(byMs: number): Promise<void> {
     const endMs = this.#nowMs + byMs;
     for (;;) {
@@ -74,12 +74,12 @@ export class ManualTime implements Clock, Timers {
     this.#nowMs = endMs;
   }
 
-  /** The process stands still meanwhile: nothing runs that becomes due. */
+  /** Simulates a process pause by advancing the clock without firing any timers. */
   standStill(forMs: number): void {
     this.#nowMs += forMs;
   }
 
-  /** A system with this time; chance and hashes are real. */
+  /** Returns a `System` with this clock and the real random and hash functions. */
   system(log: Log = silentLog): System {
     return { ...realSystem(log), clock: this, timers: this };
   }

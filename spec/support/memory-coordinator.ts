@@ -1,7 +1,7 @@
 /**
- * A coordinator over a Map, with the same algebra as the real one and nothing of disk, cache or
- * queue: for specs of what commands make of answers. `late` makes every answer come in a later
- * turn, `lag` lets even what is done be done later; `refuse` makes operations on a key fail.
+ * A Map-backed coordinator for testing command handlers. It uses the real record logic but has no
+ * disk, cache or queue. `asyncReplies` defers each result to a later tick, `lag` delays execution
+ * as well, and `keyErrors` makes operations on a key fail.
  */
 import { expect } from 'chai';
 import { mapKey, own } from '../../lib/base/bytes.ts';
@@ -36,20 +36,23 @@ import type { StoredKey } from '../../lib/storage/replica/draft.ts';
 
 export interface MemoryCoordinatorOptions {
   readonly wallMs: () => number;
-  /** How many replicas the ring claims to have. */
+  /** Replication factor to report. */
   readonly n?: number;
 }
 
 export class MemoryCoordinator implements Coordinator {
   late = false;
-  /** An operation is done, and answered, once this has settled. */
+  /** If set, each operation waits for the returned promise before it executes. */
   lag: ((path: AccessPath) => PromiseLike<void>) | undefined;
-  /** By key (latin1): the peer that coordinates it, and how many members hold it (else all). */
+  /**
+   * Per-key (latin1) overrides for the coordinating peer and for the number of replicas that hold
+   * the key, which defaults to N.
+   */
   readonly coordinators = new Map<string, string>();
   readonly held = new Map<string, number>();
-  /** Keys (latin1) whose operations fail, and how. */
+  /** Maps a key (latin1) to the error with which operations on it fail. */
   readonly refuse = new Map<string, Error>();
-  /** The options of every operation, for what R, W and context it carried. */
+  /** The options of every operation so far, so that tests can assert on R, W and the context. */
   readonly asked: { readonly r?: number; readonly w?: number; readonly context?: VersionVector }[] =
     [];
   readonly #records = new Map<number, Map<string, Record>>();
@@ -107,7 +110,7 @@ export class MemoryCoordinator implements Coordinator {
     return body(this);
   }
 
-  /** Fails if it is asked for more keys at once than a busy ring can give in time. */
+  /** Asserts that the caller requests no more keys per page than a busy ring can return in time. */
   scan(db: number, cursor: bigint, count: number): Later<Page> {
     expect(count).to.be.at.most(pageKeysMax);
     const keys = this.#visibleKeys(db);
@@ -163,14 +166,14 @@ export class MemoryCoordinator implements Coordinator {
     return { slot, partition: partitionOf(slot, 1024), layout: 1, owners: [owner], hints: [hint] };
   }
 
-  /** For units of work: the key as it is now. */
+  /** Returns the current state of a key for use in a transaction. */
   open(db: number, key: Buffer): StoredKey {
     const error = this.refuse.get(mapKey(key));
     if (error !== undefined && !isUncertain(error)) throw error;
     return this.#current(db, key);
   }
 
-  /** All of them, or none. */
+  /** Stores the records atomically. */
   keep(records: readonly { readonly db: number; readonly key: Buffer; readonly record: Record }[]) {
     for (const { key } of records) {
       const error = this.refuse.get(mapKey(key));
@@ -193,7 +196,7 @@ export class MemoryCoordinator implements Coordinator {
   #current(db: number, key: Buffer): StoredKey {
     const nowMs = this.#wallMs();
     const record = this.#record(db, key);
-    // An actor for each write: a context then covers exactly what its client has seen.
+    // Use a new actor for each write, so that a context covers exactly the writes its client saw.
     const issue = (): Dot => {
       this.#actor += 1;
       return { actor: this.#actor, stamp: this.#clock.tick(nowMs) };
@@ -229,7 +232,9 @@ export class MemoryCoordinator implements Coordinator {
       : Promise.resolve(this.lag(path)).then(runOrFail);
   }
 
-  /** What is done is done now; only the answer is late, as from a disk. */
+  /**
+   * Executes `run` immediately. With `asyncReplies`, the result is delayed as if by a disk write.
+   */
   #later<T>(run: () => T): Later<T> {
     if (!this.late) return run();
     const answer = new Deferred<T>();
@@ -243,7 +248,10 @@ export class MemoryCoordinator implements Coordinator {
   }
 }
 
-/** The write may have happened, so it fails only once it is under way. */
+/**
+ * True for UNCERTAIN errors. The write may have been applied, so these are raised at commit rather
+ * than when the key is opened.
+ */
 function isUncertain({ message }: Error): boolean {
   return message.startsWith('UNCERTAIN');
 }

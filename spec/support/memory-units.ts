@@ -1,4 +1,4 @@
-/** Units of work over a `MemoryCoordinator`: the real runs, without disk, cache or queue. */
+/** Runs the real transaction logic on a `MemoryCoordinator`, without a disk, cache or queue. */
 import type { Later } from '../../lib/base/later.ts';
 import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
 import type { Unit, UnitNeeds, Units } from '../../lib/replication/transactions/unit.ts';
@@ -11,13 +11,15 @@ import type { MemoryCoordinator } from './memory-coordinator.ts';
 const locator = new Locator(Buffer.alloc(16, 7));
 
 export class MemoryUnits implements Units {
-  /** Keys (latin1) that a unit finds only once they are loaded. */
+  /** Keys (latin1) that behave as cache misses: a transaction must load them first. */
   readonly cold = new Set<string>();
-  /** How often the body of a unit was run. */
+  /** Number of times a transaction body has been executed. */
   runs = 0;
-  /** No node can change several keys together, as in a ring of more members than copies. */
+  /** Treats every transaction as cross-shard, as can happen in a ring with more than N members. */
   isOff = false;
-  /** Called when the next unit is to begin, whose keys have other owners by then. */
+  /**
+   * If set, the next transaction calls this hook and is rerouted as if its keys had changed owners.
+   */
   ownersChange: (() => void) | undefined;
   readonly #data: MemoryCoordinator;
   readonly #wallMs: () => number;

@@ -1,12 +1,12 @@
 /**
- * Requests that are sent when they are due, whatever has become of those before (an open loop), so
- * that a moment in which nobody answers shows in all that should have been answered then.
+ * Open-loop load generator. Requests are sent on schedule whether or not earlier requests have
+ * completed, so a stall shows in the latency of every request that was due during it.
  */
 import { type Connection, errorWord, type Sample } from './steady-load.ts';
 
 const tickMs = 2;
 
-/** So many requests a second. */
+/** Issues requests at a fixed rate. */
 export class Stream {
   readonly beganMs: number = performance.now();
   readonly #perSecond: number;
@@ -17,8 +17,9 @@ export class Stream {
   #open = 0;
 
   /**
-   * `ask` never fails; `dueMs`: since the stream began. Of more than `openMost` without an answer
-   * none are sent, so that a machine that cannot take so many gets what it can take.
+   * `send` must not reject. Its `dueMs` is relative to the start of the stream. Sending pauses
+   * while `maxInFlight` requests are outstanding, so a slow machine runs at the rate it can
+   * sustain.
    */
   constructor(
     perSecond: number,
@@ -39,7 +40,7 @@ export class Stream {
     return performance.now() - this.beganMs;
   }
 
-  /** Settles when the last answer is there. */
+  /** Stops sending and waits for the outstanding replies. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     while (this.#open > 0) await new Promise((resolve) => setTimeout(resolve, tickMs));
@@ -61,11 +62,11 @@ export class Stream {
 export interface OpenLoadOptions {
   readonly connections: number;
   readonly perSecond: number;
-  /** They are read and written by their numbers, `old:0` and on. */
+  /** Number of keys to read and write, named `old:0`, `old:1` and so on. */
   readonly keysCount: number;
 }
 
-/** Reads and writes for times alone: what must be true of the answers `steady-load.ts` checks. */
+/** A GET/SET workload that only measures latency. Use `steady-load.ts` to check the replies. */
 export class OpenLoad {
   readonly samples: Sample[] = [];
   readonly #connections: readonly Connection[];
@@ -82,7 +83,7 @@ export class OpenLoad {
     this.#textOf = textOf;
     this.#connections = Array.from({ length: options.connections }, (_, index) => {
       const connection = nodes[index % nodes.length]?.connect();
-      if (connection === undefined) throw new Error('a load needs nodes');
+      if (connection === undefined) throw new Error('the workload needs at least one node');
       return connection;
     });
     this.#stream = new Stream(options.perSecond, (index, dueMs) => this.#send(index, dueMs));
@@ -92,7 +93,7 @@ export class OpenLoad {
     return this.#stream.nowMs;
   }
 
-  /** Settles when the last answer is there. */
+  /** Stops sending, waits for the outstanding replies and disconnects. */
   async stop(): Promise<void> {
     await this.#stream.stop();
     for (const connection of this.#connections) connection.disconnect();

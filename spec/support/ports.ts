@@ -1,11 +1,11 @@
 /**
- * Ports for servers that must know them before they start: peers' seeds name them, and redis-server
- * has no port 0. They lie below the range from which the kernel takes those of outgoing
- * connections: a node that dials a dead peer for ever would otherwise, one day, meet itself there.
+ * Allocates ports for servers that need them before startup: seed lists contain ports, and
+ * redis-server cannot pick a free port itself. The ports are below the kernel's ephemeral range.
+ * Otherwise a node that keeps redialling a dead peer would eventually connect to itself.
  *
- * Spec files run side by side, so a port that is free now may be taken before its server starts. A
- * UDP socket of the same number marks it for this process as long as it lives; no server here
- * speaks UDP.
+ * Spec files run in parallel, so another process could take a free port before its server starts.
+ * Binding the UDP port of the same number reserves it until this process exits. None of the servers
+ * uses UDP.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { createServer } from 'node:net';
@@ -13,10 +13,12 @@ import { createServer } from 'node:net';
 const host = '127.0.0.1';
 const portMin = 11_000;
 const portMax = 21_000;
-/** From the port for clients to that for peers. */
+/** A node's peer port is its client port plus this offset. */
 export const peerPortOffset = 10_000;
 
-/** The first of `count` ports in a row of which each, and its peer port, is free. */
+/**
+ * Reserves `count` consecutive free ports whose peer ports are also free, and returns the first.
+ */
 export async function freePorts(count: number): Promise<number> {
   for (;;) {
     const first = portMin + Math.floor(Math.random() * (portMax - portMin - count));
@@ -29,7 +31,7 @@ export async function freePorts(count: number): Promise<number> {
   }
 }
 
-/** Undefined: another process has it. */
+/** Returns the UDP socket that reserves `port`, or undefined if the port is already reserved. */
 function mark(port: number): Promise<Socket | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4').unref();

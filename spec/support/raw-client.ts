@@ -1,20 +1,23 @@
 /**
- * A client that speaks bytes, for specs that care about them: it sends what it is told, however
- * broken, and shows what comes back, decoded (RESP2, by redis-parser) and as it came.
+ * A byte-level client for protocol tests. It sends arbitrary bytes, including malformed requests,
+ * and exposes replies both raw and decoded (RESP2, using redis-parser).
  */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import Denque from 'denque';
 import RedisParser from 'redis-parser';
 
-/** An error reply is a value here; its `message` is the whole text. */
+/** Error replies are returned rather than thrown. Their `message` is the full error text. */
 export type RawReply = string | Buffer | number | null | Error | RawReply[];
 
 export interface RawClientOptions {
   readonly host?: string;
-  /** Bulk and simple strings as bytes instead of text. */
+  /** Returns bulk and simple strings as buffers instead of strings. */
   readonly buffers?: boolean;
-  /** Decodes nothing (RESP3): only `receive`, `receiveUntil` and `readUntilClosed` are of use. */
+  /**
+   * Disables decoding, as needed for RESP3. Read with `receive`, `receiveUntil` or
+   * `readUntilClosed`.
+   */
   readonly undecoded?: boolean;
 }
 
@@ -57,18 +60,18 @@ export class RawClient {
     });
   }
 
-  /** As they are: half a request, ten requests, noise. */
+  /** Writes the bytes unchanged. They may be a partial request, several requests or garbage. */
   send(bytes: Buffer | string): void {
     this.socket.write(bytes);
   }
 
-  /** Sends one request as an array of bulks; its reply. */
+  /** Sends one request as an array of bulk strings and returns its reply. */
   command(...args: readonly (string | number | Buffer)[]): Promise<RawReply> {
     this.send(encodeRequest(...args));
     return this.next();
   }
 
-  /** The next reply nobody has taken yet; rejects when the connection closes first. */
+  /** Returns the next unread reply. Rejects if the connection closes first. */
   next(): Promise<RawReply> {
     const reply = this.#replies.shift();
     if (reply !== undefined) return Promise.resolve(reply);
@@ -82,32 +85,32 @@ export class RawClient {
     return replies;
   }
 
-  /** Waits for so many bytes, and takes them; only for undecoded clients. */
+  /** Waits for `bytesCount` bytes and consumes them. Only for clients opened with `undecoded`. */
   async receive(bytesCount: number): Promise<Buffer> {
     await this.#until(() => this.#bytesCount >= bytesCount);
     return this.#takeBytes(bytesCount);
   }
 
-  /** Everything up to and with `mark`. */
+  /** Waits for `delimiter` and consumes all bytes up to and including it. */
   async receiveUntil(mark: string): Promise<Buffer> {
     await this.#until(() => this.received.includes(mark));
     return this.#takeBytes(this.received.indexOf(mark) + mark.length);
   }
 
-  /** What has come and was not taken by `receive`, as bytes. */
+  /** The bytes received but not yet consumed by `receive`. */
   get received(): Buffer {
     const [only = Buffer.alloc(0), ...more] = this.#chunks;
     if (more.length > 0) this.#chunks = [Buffer.concat(this.#chunks)];
     return more.length > 0 ? this.received : only;
   }
 
-  /** Waits for the server to close; all bytes that came and were not taken. */
+  /** Waits for the server to close the connection and returns all unconsumed bytes. */
   async readUntilClosed(): Promise<Buffer> {
     await this.#closed;
     return this.received;
   }
 
-  /** Half-closes: no more requests, replies still come. */
+  /** Half-closes the connection. Outstanding replies can still be read. */
   end(): void {
     this.socket.end();
   }
@@ -147,7 +150,7 @@ export class RawClient {
   }
 }
 
-/** `*2\r\n$3\r\nGET\r\n...` */
+/** Encodes a request as a RESP array, for example `*2\r\n$3\r\nGET\r\n...`. */
 export function encodeRequest(...args: readonly (string | number | Buffer)[]): Buffer {
   const parts: Buffer[] = [Buffer.from(`*${args.length}\r\n`)];
   for (const arg of args) {

@@ -1,6 +1,6 @@
 /**
- * The program of an earlier release, built from the history of this repository, for specs in which
- * its nodes and those of this build are one ring. It is built once for each checkout.
+ * Builds an earlier release from the git history, for tests of mixed-version rings. Each release is
+ * built once per checkout.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,9 +12,11 @@ export const previousRelease = '52c81810';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');
 
-/** Its entry; undefined: this checkout lacks the history. */
+/**
+ * Returns the path of the release's entry script, or undefined if this checkout lacks the commit.
+ */
 export function releasedProgram(commit: string = firstRelease): string | undefined {
-  // Under `node_modules`, so that the packages are found from there.
+  // Build under `node_modules` so that the release can resolve its dependencies.
   const home = join(root, 'node_modules', '.cache', `redynamo-${commit}`);
   if (existsSync(join(home, program))) return join(home, program);
   const building = `${home}.${process.pid}`;

@@ -1,9 +1,9 @@
 /**
- * Cuts a stream of replies, RESP2 or RESP3, into its top-level replies without decoding them, so that
- * two servers can be compared byte by byte.
+ * Splits a RESP2 or RESP3 stream into top-level replies without decoding them, so that two servers
+ * can be compared byte for byte.
  */
 const crlf = '\r\n';
-/** Items that follow a header with a count: a map has two for each. */
+/** Number of items per counted entry for each aggregate type. A map entry has two. */
 const itemsPerCount: ReadonlyMap<string, number> = new Map([
   ['*', 1],
   ['~', 1],
@@ -13,7 +13,7 @@ const itemsPerCount: ReadonlyMap<string, number> = new Map([
 ]);
 const bulkMarks = '$=!';
 
-/** Where the reply that begins at `from` ends; -1 if it is not complete. */
+/** Returns the end offset of the reply that starts at `from`, or -1 if the reply is incomplete. */
 export function frameEnd(bytes: Buffer, from: number): number {
   const lineEnd = bytes.indexOf(crlf, from);
   if (lineEnd === -1) return -1;
@@ -29,7 +29,7 @@ export function frameEnd(bytes: Buffer, from: number): number {
   return end;
 }
 
-/** All complete replies in `bytes`, and what is left behind them. */
+/** Returns all complete replies in `bytes` and the remaining bytes. */
 export function splitFrames(bytes: Buffer): { frames: Buffer[]; rest: Buffer } {
   const frames: Buffer[] = [];
   let at = 0;

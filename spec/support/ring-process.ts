@@ -1,6 +1,6 @@
 /**
- * A ring of real processes: nodes as their users run them, each with ports and a directory of its
- * own, founded by `bootstrap yes` on the first. Specs and trials kill, pause and restart them.
+ * Runs a ring of real server processes that tests can kill, pause and restart. Each node has its
+ * own ports and data directory. The first node creates the ring with `bootstrap yes`.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,19 +10,19 @@ import { type Child, type Exit, spawnRedynamo, temporaryDirectory } from './serv
 
 export interface RingOptions {
   readonly nodes: number;
-  /** For every node, on its command line. */
+  /** Command-line directives for every node. */
   readonly directives?: readonly string[];
-  /** For one node alone, by its index. */
+  /** Returns additional directives for the node at `index`. */
   readonly own?: (index: number) => readonly string[];
-  /** What a node runs under (`env`, `ip netns exec`), by its index. */
+  /** Returns a wrapper command for the node, such as `env` or `ip netns exec`. */
   readonly prefix?: (index: number) => readonly string[];
-  /** The program that a node runs, asked at each start, by its index; by default this build. */
+  /** Returns the node's entry script. Called at every start; defaults to the current build. */
   readonly program?: (index: number) => string | undefined;
-  /** Its address, by its index; by default 127.0.0.1 for all. */
+  /** Returns the node's bind address. Defaults to 127.0.0.1. */
   readonly host?: (index: number) => string;
-  /** Where its peers reach it, by its index, if that is not its address. */
+  /** Returns the address that the node announces to peers, if different from its bind address. */
   readonly peerHost?: (index: number) => string;
-  /** Before a node is started for the first time. */
+  /** Called before a node starts for the first time. */
   readonly prepare?: (node: RingNode, index: number) => Promise<void>;
 }
 
@@ -38,15 +38,17 @@ export interface MemberStatus {
 
 export interface RingStatus {
   readonly version: number;
-  /** 0: one layout is active. */
+  /** Zero if no layout change is in progress. */
   readonly transition: number;
   readonly members: readonly MemberStatus[];
 }
 
-/** How long a ring may take to be founded, and a node to come back. */
+/** Timeout for creating a ring or restarting a node. */
 const startTimeoutMs = 60_000;
 const pollMs = 25;
-/** Of the time waited so far: what takes minutes is not to be slowed down by questions. */
+/**
+ * Poll interval as a fraction of the elapsed time, so that polling does not slow long operations.
+ */
 const pollShare = 0.05;
 
 export class RingNode {
@@ -85,7 +87,7 @@ export class RingNode {
     return this.#child !== undefined;
   }
 
-  /** Everything this life of the node has logged. */
+  /** Everything the node has logged since it last started. */
   get log(): string {
     return this.child.stdout + this.child.stderr;
   }
@@ -98,13 +100,13 @@ export class RingNode {
     this.#child = spawnRedynamo(args, this.#prefix, this.#program());
   }
 
-  /** For the rig's own questions; a stock client that repeats nothing. */
+  /** The harness's control connection, an ioredis client that never retries a command. */
   get client(): Redis {
     this.#client ??= newClient(this);
     return this.#client;
   }
 
-  /** A connection more; the caller closes it. */
+  /** Opens an additional connection, which the caller must close. */
   connect(): Redis {
     return newClient(this);
   }
@@ -114,7 +116,7 @@ export class RingNode {
     this.#client = undefined;
   }
 
-  /** SIGSTOP and SIGCONT are in force at once; any other signal is waited for. */
+  /** Sends a signal and waits for the process to exit. SIGSTOP and SIGCONT return immediately. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     if (signal === 'SIGSTOP' || signal === 'SIGCONT') {
       this.child.process.kill(signal);
@@ -131,7 +133,7 @@ export class RingNode {
     return found;
   }
 
-  /** Names, in preference order. */
+  /** Returns the names of the key's owners in preference order. */
   async ownersOf(key: string): Promise<string[]> {
     return (await this.client.call('DYN.RING', 'OWNERS', key)) as string[];
   }
@@ -149,7 +151,9 @@ export class RingNode {
     return (await this.status()).members;
   }
 
-  /** What this node itself holds: undefined if it is no owner. */
+  /**
+   * Returns the values in this node's own replica of the key, or undefined if it is not an owner.
+   */
   async local(key: string): Promise<string[] | undefined> {
     const reply = await this.client.call('DYN.GET', key, 'LOCAL');
     return reply === null ? undefined : (reply as [string, string[]])[1];
@@ -173,7 +177,7 @@ export class RingProcess {
     return ring;
   }
 
-  /** A node that is no member and knows only where the ring is. The caller kills it. */
+  /** Starts a non-member node with the ring's nodes as its seeds. The caller must kill it. */
   static async spawnStranger(
     { seeds, nodes }: RingProcess,
     directives: readonly string[],
@@ -202,7 +206,7 @@ export class RingProcess {
     return found;
   }
 
-  /** One more, started with the others as seeds; it joins when it can. */
+  /** Starts a new node with the existing nodes as seeds. Does not wait for it to join. */
   async add(): Promise<RingNode> {
     const index = this.#nodes.length;
     const node = new RingNode(index, await freePorts(1), this.#options);
@@ -212,7 +216,7 @@ export class RingProcess {
     return node;
   }
 
-  /** The others go on at rest, and it is no member of theirs. */
+  /** Waits until no other node lists this node as a member or has a layout change in progress. */
   async without({ name }: RingNode, timeoutMs: number = startTimeoutMs): Promise<void> {
     const others = this.#nodes.filter((node) => node.name !== name);
     const isGone = async (): Promise<boolean> => {
@@ -221,30 +225,30 @@ export class RingProcess {
         ({ transition, members }) => transition === 0 && !members.some((one) => one.name === name),
       );
     };
-    await until(`${name} is no member`, isGone, timeoutMs);
+    await until(`${name} is no longer a member`, isGone, timeoutMs);
   }
 
-  /** It hands over what it has, and is stopped and forgotten. */
+  /** Decommissions a node with DYN.RING LEAVE, waits for the handoff, then stops and deletes it. */
   async leave(node: RingNode, timeoutMs: number = startTimeoutMs): Promise<void> {
     await this.node(node === this.#nodes[0] ? 1 : 0).client.call('DYN.RING', 'LEAVE', node.name);
     await this.without(node, timeoutMs);
     await this.drop(node);
   }
 
-  /** Stops one that has left, and forgets it. */
+  /** Stops a node that has left the ring and deletes its directory. */
   async drop(node: RingNode): Promise<void> {
     await node.kill('SIGTERM');
     this.#nodes.splice(this.#nodes.indexOf(node), 1);
     rmSync(join(node.dir, '..'), { recursive: true, force: true });
   }
 
-  /** Starts again what has ended, under its old directory; it takes commands when this settles. */
+  /** Restarts a stopped node on its existing directory and waits until it accepts commands. */
   async restart(index: number, ...extra: readonly string[]): Promise<void> {
     this.#spawn(index, extra);
     await this.answers(index);
   }
 
-  /** All at once, none knowing where the others are but from its disk. */
+  /** Restarts all nodes without seeds, so they must use the peer addresses stored on disk. */
   async restartAllWithoutSeeds(): Promise<void> {
     for (const [index, node] of this.nodes.entries()) node.spawn(this.#directives(index));
     await this.allUp();
@@ -257,17 +261,20 @@ export class RingProcess {
 
   async answers(index: number): Promise<void> {
     const node = this.node(index);
-    await until(`${node.name} takes commands`, async () => {
+    await until(`${node.name} accepts commands`, async () => {
       if (node.child.process.exitCode !== null) throw new Ended(`${node.name}: ${node.log}`);
       return (await node.client.ping()) === 'PONG';
     });
   }
 
-  /** Each node takes commands and sees all others up, by gossip and by what it hears itself. */
+  /**
+   * Waits until every node accepts commands and sees all peers as up, according to both gossip and
+   * its own heartbeats.
+   */
   async allUp(): Promise<void> {
     for (const [index, node] of this.nodes.entries()) {
       await this.answers(index);
-      await until(`${node.name} sees all up`, async () => {
+      await until(`${node.name} sees all members up`, async () => {
         const members = await node.members();
         const isUp = members.every(({ state }) => state === 'up');
         const count = this.nodes.length;
@@ -276,11 +283,11 @@ export class RingProcess {
     }
   }
 
-  /** One layout at rest, the same everywhere, and every node sees all others up. */
+  /** Waits until all nodes report the same layout, no change in progress and every member up. */
   async settled(timeoutMs: number = startTimeoutMs): Promise<RingStatus> {
     let found: RingStatus | undefined;
     await until(
-      'the ring is at rest',
+      'the ring is stable',
       async () => {
         const all = await Promise.all(this.nodes.map((node) => node.status()));
         const [first] = all;
@@ -292,11 +299,11 @@ export class RingProcess {
       },
       timeoutMs,
     );
-    if (found === undefined) throw new Error('a ring at rest has a status');
+    if (found === undefined) throw new Error('no status was recorded for the stable ring');
     return found;
   }
 
-  /** No node keeps a hint. */
+  /** Waits until no node has pending hints. */
   async hintsDelivered(timeoutMs: number = startTimeoutMs): Promise<void> {
     for (const node of this.nodes) {
       const isEmpty = async () => (await node.info('hints_pending')) === '0';
@@ -304,7 +311,7 @@ export class RingProcess {
     }
   }
 
-  /** Ends all, however they stand, and takes their directories away. */
+  /** Kills all nodes and deletes their directories. */
   async remove(): Promise<void> {
     await this.killAll('SIGKILL');
     for (const { dir } of this.nodes) rmSync(join(dir, '..'), { recursive: true, force: true });
@@ -322,15 +329,15 @@ export class RingProcess {
   }
 }
 
-/** A number of INFO, by node. */
+/** Returns the value of a numeric INFO field on each node. */
 export function infoOf(nodes: readonly RingNode[], field: string): Promise<number[]> {
   return Promise.all(nodes.map(async (node) => Number(await node.info(field))));
 }
 
-/** Asking again cannot help. */
+/** Thrown when a node has exited. Makes `until` stop polling. */
 class Ended extends Error {}
 
-/** Asks until the answer is yes, less and less often; an error means not yet. */
+/** Polls with backoff until `condition` returns true. A thrown error counts as false. */
 export async function until(
   what: string,
   isSo: () => Promise<boolean>,
@@ -352,10 +359,13 @@ export async function until(
     const pauseMs = Math.max(pollMs, waitedMs * share);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
-  throw new Error(`not within ${timeoutMs} ms: ${what}`, { cause: last });
+  throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}`, { cause: last });
 }
 
-/** One connection that hides nothing: no repetition, no queue while it is not connected. */
+/**
+ * Creates a client that exposes failures: commands are neither resent nor held across reconnection
+ * attempts.
+ */
 function newClient({ host, port }: RingNode): Redis {
   const client = new Redis({
     host,
@@ -369,7 +379,7 @@ function newClient({ host, port }: RingNode): Redis {
   return client;
 }
 
-/** A map of RESP3, or the flat array that stands for it in RESP2. */
+/** Converts a RESP3 map, or the equivalent flat RESP2 array, to a `Map`. */
 function asMap(reply: unknown): Map<string, unknown> {
   if (reply instanceof Map) return reply as Map<string, unknown>;
   if (!Array.isArray(reply)) return new Map(Object.entries(reply as object));
@@ -392,7 +402,7 @@ function memberOf(row: unknown): MemberStatus {
   };
 }
 
-/** One ring for the specs of the surrounding `describe`. */
+/** Starts one ring that all tests in the enclosing `describe` share. */
 export function useRing(options: RingOptions): () => RingProcess {
   let ring: RingProcess | undefined;
   before(async () => {
@@ -400,7 +410,7 @@ export function useRing(options: RingOptions): () => RingProcess {
   });
   after(() => ring?.remove());
   return () => {
-    if (ring === undefined) throw new Error('the ring runs only inside specs');
+    if (ring === undefined) throw new Error('the ring is only available while tests are running');
     return ring;
   };
 }

@@ -1,4 +1,4 @@
-/** The top of the checkout, wherever the compiled specs lie. */
+/** Locates the repository root, regardless of where the compiled specs are. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -8,5 +8,5 @@ function topOf(directory: string): string {
 
 export const root = topOf(import.meta.dirname);
 
-/** Parameters with which node runs TypeScript. */
+/** Arguments that let node run TypeScript files. */
 export const runsTypeScript = ['--import', join(root, 'scripts/typescript.mjs')] as const;

@@ -1,7 +1,4 @@
-/**
- * The options of a script that developers start by hand. The comment at its head is its manual,
- * which `--help` prints.
- */
+/** Option parsing for developer scripts. `--help` prints the script's header comment. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
@@ -11,7 +8,9 @@ type Parsed<O extends Options> = ReturnType<
   typeof parseArgs<{ options: O; allowPositionals: true }>
 >;
 
-/** `script`: its `import.meta.url`. What it does not take ends the process. */
+/**
+ * Parses the command line and exits on invalid options. `script` is the caller's `import.meta.url`.
+ */
 export function parseOptions<const O extends Options>(
   script: string,
   options: O,
@@ -29,7 +28,7 @@ export function parseOptions<const O extends Options>(
   }
 }
 
-/** Ends the process because of what its user has typed. */
+/** Prints a usage error and exits with status 2. */
 export function refuse(text: string): never {
   console.error(text);
   process.exit(2);

@@ -1,7 +1,7 @@
 /**
- * Servers as their users run them: the built `dist/main.js`, and the real redis-server beside it, each
- * a process with a port and a directory of its own on 127.0.0.1. Whatever happens to a spec, its
- * processes end with it: hooks stop them, and leaving the test process kills the rest.
+ * Runs the built `dist/main.js` or a real redis-server as a child process on 127.0.0.1, each with
+ * its own port and directory. No child outlives the tests: Mocha hooks stop them, and any survivors
+ * are killed when the test process exits.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,7 +11,9 @@ import { join } from 'node:path';
 import { freePorts } from './ports.ts';
 import { root } from './root.ts';
 
-/** REDYNAMO_ENTRY: the program of another build, which the fault suite holds against this one. */
+/**
+ * REDYNAMO_ENTRY selects another build. The fault suite uses it to run deliberately broken builds.
+ */
 const entry = process.env['REDYNAMO_ENTRY'] ?? join(root, 'dist', 'main.js');
 const startTimeoutMs = 60_000;
 const alive = new Set<ChildProcess>();
@@ -21,27 +23,27 @@ process.on('exit', () => {
   removeDirectories();
 });
 
-/** Kills what still runs; the command lines. */
+/** Kills all remaining child processes and returns their command lines. */
 export function killAll(): string[] {
   const left = [...alive];
   for (const child of left) child.kill('SIGKILL');
   return left.map(({ spawnargs }) => spawnargs.join(' '));
 }
 
-/** Takes away every temporary directory made so far. */
+/** Deletes every temporary directory created so far. */
 export function removeDirectories(): void {
   for (const directory of directories) rmSync(directory, { recursive: true, force: true });
   directories.clear();
 }
 
-/** How a process ended; a signal that ended it stands in place of the exit code. */
+/** Exit status and output of a process. If a signal killed it, `code` is the signal name. */
 export interface Exit {
   readonly code: number | NodeJS.Signals | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** One process and what it has said so far. */
+/** A child process and its captured output. */
 export class Child {
   readonly process: ChildProcess;
   readonly exited: Promise<Exit>;
@@ -66,7 +68,7 @@ export class Child {
     });
   }
 
-  /** Resolves with the match when the output contains it; kills the process when it takes too long. */
+  /** Waits for stdout to match `pattern` and returns the match. Kills the process on timeout. */
   said(pattern: RegExp, timeoutMs = startTimeoutMs): Promise<RegExpExecArray> {
     return new Promise((resolve, reject) => {
       const look = (): void => {
@@ -78,15 +80,17 @@ export class Child {
       const fail = (reason: string): void => {
         settle();
         this.process.kill('SIGKILL');
-        reject(new Error(`${reason} before it said ${pattern}\n${this.stdout}${this.stderr}`));
+        reject(
+          new Error(`${reason} before the output matched ${pattern}\n${this.stdout}${this.stderr}`),
+        );
       };
-      const timer = setTimeout(() => fail('the time was up'), timeoutMs);
+      const timer = setTimeout(() => fail('timed out'), timeoutMs);
       const settle = (): void => {
         clearTimeout(timer);
         this.process.stdout?.off('data', look);
       };
       this.process.stdout?.on('data', look);
-      void this.exited.then(({ code }) => fail(`the process ended (${code})`));
+      void this.exited.then(({ code }) => fail(`the process exited (${code})`));
       look();
     });
   }
@@ -103,7 +107,7 @@ export class Child {
   }
 }
 
-/** Runs a program to its end. */
+/** Runs a program and waits for it to exit. */
 export function run(
   command: string,
   args: readonly string[],
@@ -112,7 +116,10 @@ export function run(
   return new Child(command, args, input).exited;
 }
 
-/** `redynamo ...args`, by way of other commands (`env`, `ip netns exec`) if a prefix is given. */
+/**
+ * Spawns `redynamo ...args`. `prefix` is an optional wrapper command such as `env` or `ip netns
+ * exec`.
+ */
 export function spawnRedynamo(
   args: readonly string[],
   prefix: readonly string[] = [],
@@ -123,19 +130,22 @@ export function spawnRedynamo(
   return new Child(command, rest, input);
 }
 
-/** `redynamo ...args` to its end. */
+/** Runs `redynamo ...args` and waits for it to exit. */
 export function runRedynamo(...args: readonly string[]): Promise<Exit> {
   return spawnRedynamo(args).exited;
 }
 
-/** Gone when the test process ends. */
+/** Creates a directory that is deleted when the test process exits. */
 export function temporaryDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'redynamo-spec-'));
   directories.add(directory);
   return directory;
 }
 
-/** The built server. `dir` outlives restarts and kills, and goes with `remove`. */
+/**
+ * A server process of the current build. `dir` survives kills and restarts until `remove` is
+ * called.
+ */
 export class ServerProcess {
   readonly dir: string;
   #child: Child;
@@ -180,12 +190,15 @@ export class ServerProcess {
     return this.#child.kill(signal);
   }
 
-  /** A clean stop. */
+  /** Shuts the server down cleanly. */
   stop(): Promise<Exit> {
     return this.kill('SIGTERM');
   }
 
-  /** Starts again, on another port, what was stopped or killed; with other arguments if given. */
+  /**
+   * Restarts the stopped server on a new port. If `args` are given, they replace the previous
+   * arguments.
+   */
   async restart(...args: readonly string[]): Promise<void> {
     if (args.length > 0) this.#args = args;
     const { child, port } = await launch(this.dir, this.#args);
@@ -193,7 +206,7 @@ export class ServerProcess {
     this.#port = port;
   }
 
-  /** Ends it, however it stands, and takes its directory away. */
+  /** Kills the server and deletes its directory. */
   async remove(): Promise<void> {
     await this.kill('SIGKILL');
     rmSync(this.dir, { recursive: true, force: true });
@@ -210,7 +223,7 @@ async function launch(
   return { child, port: Number(port) };
 }
 
-/** redis-server 7 without persistence. */
+/** A redis-server 7 process with persistence disabled. */
 export class RealRedis {
   readonly port: number;
   readonly child: Child;
@@ -247,7 +260,7 @@ interface Removable {
   remove(): Promise<void>;
 }
 
-/** One process for the specs of the surrounding `describe`. */
+/** Starts one process that all tests in the enclosing `describe` share. */
 function use<T extends Removable>(start: () => Promise<T>): () => T {
   let started: T | undefined;
   before(async () => {
@@ -255,17 +268,18 @@ function use<T extends Removable>(start: () => Promise<T>): () => T {
   });
   after(() => started?.remove());
   return () => {
-    if (started === undefined) throw new Error('the server runs only inside specs');
+    if (started === undefined)
+      throw new Error('the server is only available while tests are running');
     return started;
   };
 }
 
-/** This server, for the specs of the surrounding `describe`. */
+/** Starts a Redynamo server for the tests in the enclosing `describe`. */
 export function useServer(...args: readonly string[]): () => ServerProcess {
   return use(() => ServerProcess.start(...args));
 }
 
-/** redis-server, for the specs of the surrounding `describe`. */
+/** Starts a redis-server for the tests in the enclosing `describe`. */
 export function useRedis(...args: readonly string[]): () => RealRedis {
   return use(() => RealRedis.start(...args));
 }
@@ -286,7 +300,7 @@ export function isInstalled(tool: string): boolean {
   return spawnSync(command, args, { stdio: 'ignore' }).status === 0;
 }
 
-/** A `describe` that is pending, and says why, where the tool is not installed. */
+/** Like `describe`, but reports the suite as skipped if `tool` is not installed. */
 export function describeWith(tool: string, title: string, body: () => void): void {
   if (isInstalled(tool)) describe(title, body);
   else describe(title, () => void it(`skipped: ${tool} is not installed`));

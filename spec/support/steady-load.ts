@@ -1,12 +1,12 @@
 /**
- * Clients that go on, whatever happens to the ring: each connection sends one command at a time, in
- * a steady beat, and writes down what came of it. SET writes every key once, with a value that
- * follows from the key, so what must be there afterwards is known exactly: whatever was
- * acknowledged. A key whose write failed in doubt is asked for no more.
+ * A closed-loop workload that keeps running through failures. Each connection sends one command at
+ * a time at a fixed interval and records the outcome. SET writes each key once, with a value
+ * derived from the key, so the expected final state is exactly the set of acknowledged writes. A
+ * key whose write had an uncertain outcome is not used again.
  */
 export type LoadCommand = 'SET' | 'GET' | 'INCR' | 'DEL' | 'DYN.PUT';
 
-/** What it asks of a client: one of a node, or of a whole cluster. */
+/** The client methods that the workload needs. Both standalone and cluster clients provide them. */
 export interface Connection {
   set(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<string | null>;
@@ -20,27 +20,27 @@ export interface Sample {
   readonly command: LoadCommand;
   /** Index of the node that the client is connected to. */
   readonly node: number;
-  /** When it was sent: ms since the load began. */
+  /** Send time, in milliseconds since the workload started. */
   readonly atMs: number;
   readonly ms: number;
-  /** First word of the error; empty: it succeeded. */
+  /** The error prefix, or an empty string on success. */
   readonly error: string;
 }
 
 export interface LoadOptions {
-  /** What its keys begin with; loads that share a ring need different ones. */
+  /** Key prefix. Workloads that share a ring must use different prefixes. */
   readonly name?: string;
   readonly connections: number;
-  /** One command of each connection so often, or as soon as the one before is answered. */
+  /** Interval between commands on one connection. A slower reply delays the next command. */
   readonly everyMs: number;
-  /** Drawn from, evenly. */
+  /** Commands to pick from uniformly at random. */
   readonly commands: readonly LoadCommand[];
 }
 
-/** As long as what people store. */
+/** A typical application value size. */
 const valueBytes = 200;
 
-/** Refused before anything was sent: it has certainly not happened. */
+/** Error prefixes that guarantee that the write was not applied. */
 export const refusals: ReadonlySet<string> = new Set([
   ...['UNAVAILABLE', 'CLUSTERDOWN', 'MISCONF', 'TOOMANYSIBLINGS', 'ERR', 'BUSY'],
 ]);
@@ -51,7 +51,7 @@ export function contentOf(key: string): string {
 
 export class SteadyLoad {
   readonly samples: Sample[] = [];
-  /** Answers that no order of the writes explains. */
+  /** Replies that are inconsistent with every possible order of the writes. */
   readonly wrong: string[] = [];
   readonly #clients: readonly LoadClient[];
   readonly #options: LoadOptions;
@@ -64,7 +64,7 @@ export class SteadyLoad {
     this.#clients = Array.from({ length: options.connections }, (_, index) => {
       const node = index % nodes.length;
       const connection = nodes[node]?.connect();
-      if (connection === undefined) throw new Error('a load needs nodes');
+      if (connection === undefined) throw new Error('the workload needs at least one node');
       return new LoadClient(`${options.name ?? 'c'}${index}`, node, connection, this.wrong);
     });
   }
@@ -78,7 +78,7 @@ export class SteadyLoad {
     return this.#clients.flatMap(({ deleted }) => deleted);
   }
 
-  /** Keys whose SET was acknowledged and that nobody has tried to delete. */
+  /** Keys whose SET was acknowledged and for which no DEL was sent. */
   get acknowledged(): string[] {
     return this.#clients.flatMap(({ keys }) => keys);
   }
@@ -96,7 +96,7 @@ export class SteadyLoad {
     return this;
   }
 
-  /** Settles when the last answer is there. */
+  /** Stops sending, waits for the outstanding replies and disconnects. */
   async stop(): Promise<void> {
     this.#isOver = true;
     await this.#workers;
@@ -135,7 +135,7 @@ class LoadClient {
     this.#wrong = wrong;
   }
 
-  /** The first word of the error, or empty. */
+  /** Runs one command and returns its error prefix, or an empty string on success. */
   async run(command: LoadCommand): Promise<string> {
     try {
       await this.#send(command);
@@ -185,7 +185,7 @@ class LoadClient {
     if (found !== null) this.#wrong.push(`GET ${key} answered ${found} after DEL`);
   }
 
-  /** Under the context of the write before, so that siblings do not pile up. */
+  /** Writes with the context of the previous write, so that siblings do not accumulate. */
   async #put(): Promise<void> {
     const key = `${this.#name}:dyn`;
     this.#context = String(await this.connection.call('DYN.PUT', key, this.#context, 'x'));
@@ -207,13 +207,13 @@ class LoadClient {
   }
 }
 
-/** `UNCERTAIN acknowledged by ...` -> UNCERTAIN; a lost connection has no code. */
+/** Returns the prefix of an error reply, such as UNCERTAIN, or CONNECTION if the error has none. */
 export function errorWord(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   return /^([A-Z]+) /.exec(text)?.[1] ?? 'CONNECTION';
 }
 
-/** The time within which such a share of them was answered. */
+/** Returns the latency in milliseconds at the given quantile (0 to 1). */
 export function percentile(samples: readonly Sample[], share: number): number {
   const sorted = samples.map(({ ms }) => ms).sort((a, b) => a - b);
   return sorted[Math.floor(sorted.length * share)] ?? 0;
@@ -223,7 +223,7 @@ export function slowest(samples: readonly Sample[]): number {
   return samples.reduce((worst, { ms }) => Math.max(worst, ms), 0);
 }
 
-/** `SET UNCERTAIN x 3`, one for each command and error that occurred. */
+/** Counts the failures by command and error prefix, as lines such as `SET UNCERTAIN x 3`. */
 export function errorsOf(samples: readonly Sample[]): string[] {
   const counts = new Map<string, number>();
   for (const { command, error } of samples) {

@@ -1,16 +1,16 @@
 /**
- * Plays a written dialogue against a server and writes down what it answered, byte by byte: the same
- * dialogue with two servers gives the same text where they agree.
+ * Runs a command script against a server and records the exact reply bytes, so that the transcripts
+ * of two servers can be compared. The notation is:
  *
- *   SET a "x\r\n\x00"     one request; words in double quotes take the escapes of redis-cli
- *   b: GET a              on another connection, named b; requests to one connection in a row are
- *                         sent in one packet, a change of connection waits for all replies
+ *   SET a "x\r\n\x00"     one request; double-quoted arguments use redis-cli escapes
+ *   b: GET a              sent on connection b; consecutive requests on one connection are
+ *                         pipelined, and switching connections waits for all replies
  *   ~CLIENT REPLY OFF     a request that gets no reply
- *   ?PTTL a               numbers in the reply may differ
- *   @KEYS *               the order of the items in the reply may differ
- *   sleep 20              waits so many milliseconds
+ *   ?PTTL a               ignores numbers in the reply
+ *   @KEYS *               ignores the order of the items in the reply
+ *   sleep 20              waits 20 milliseconds
  *
- * Seconds left to live are shown as the next higher ten, whatever a busy machine takes in between.
+ * TTL replies are rounded up to a multiple of ten seconds to tolerate delays on a busy machine.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
@@ -28,7 +28,7 @@ interface Line {
 
 const replyTimeoutMs = 60_000;
 
-/** One entry for each line of the dialogue: what was sent, and what came back. */
+/** Runs the script and returns a `request -> reply` entry for each request that expects a reply. */
 export async function transcribe(
   port: number,
   protocol: Protocol,
@@ -69,7 +69,7 @@ async function play(connection: RawClient, lines: readonly Line[]): Promise<stri
   return [...entries, ...surplus];
 }
 
-/** So many replies; fewer if the server closes or falls silent. */
+/** Reads `count` replies, or fewer if the connection closes or times out. */
 async function repliesOf(connection: RawClient, count: number): Promise<Buffer[]> {
   const frames: Buffer[] = [];
   let bytes: Buffer = Buffer.alloc(0);
@@ -111,7 +111,7 @@ function parse(dialogue: string): Line[] {
     });
 }
 
-/** A reply as text, in the light of the mark of its line. */
+/** Formats a reply as text, normalized according to the line's `?` or `@` marker. */
 function shown({ mark, words }: Line, reply: Buffer | undefined): string {
   if (reply === undefined) return 'no reply, connection closed';
   const text = escaped(reply);

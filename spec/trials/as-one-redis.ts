@@ -1,6 +1,7 @@
 /**
- * A ring of three, whose clients meet on few keys through all nodes, while nothing fails, or nothing
- * worse than the trouble. The checker says of each round whether one Redis could have answered so.
+ * Linearizability trials. Clients on all nodes of a three-node ring contend for a few keys while
+ * the ring is healthy or has a mild fault: pauses, clean restarts or clock skew. The history of
+ * each round is checked against a model of a single Redis server.
  */
 import { judge, textOf } from '../linearizability/checker.ts';
 import { playHistory } from '../linearizability/socket-clients.ts';
@@ -10,11 +11,13 @@ import { type Report, sleep, type Trial } from './trial.ts';
 
 const nodes = 3;
 const shownMax = 5;
-/** Less than it takes to be called down. */
+/** Pauses stay below the timeout after which peers consider a node down. */
 const pauseMsMax = 600;
-/** Time and again many clients come at once, and some wait for their turn. */
+/** Every eighth round uses enough concurrent clients to make requests queue. */
 const crowdEvery = 8;
-/** How far wall clocks are apart, and how well nodes know one another's. */
+/**
+ * The injected wall-clock skew, and the clock error that the checker allows without and with it.
+ */
 const offsetMs = 200;
 const clockErrorMs = { exact: 5, apart: 20 };
 
@@ -43,7 +46,7 @@ const strikes: Readonly<Record<string, Strike>> = {
 export const asOneRedisTrials: readonly Trial[] = Object.entries(strikes).map(
   ([trouble, strike]): Trial => ({
     name: `as-one-redis-${trouble}`,
-    summary: `whether a ring answers as one Redis would: ${trouble} (--minutes, --seed)`,
+    summary: `checks that a ring is linearizable: ${trouble} (--minutes, --seed)`,
     equipment: trouble === 'clocks' ? ['clocks'] : [],
 
     async run(report: Report, lab, { minutes = 1, seed }) {
@@ -56,7 +59,7 @@ export const asOneRedisTrials: readonly Trial[] = Object.entries(strikes).map(
       const endMs = performance.now() + minutes * 60_000;
       for (let next = seed; performance.now() < endMs; next += 1) await rounds.run(next);
       report.note(rounds.summary);
-      report.check(rounds.bad === 0, 'one Redis could have answered so', `${rounds.bad} not`);
+      report.check(rounds.bad === 0, 'all histories are linearizable', `${rounds.bad} violations`);
     },
   }),
 );
@@ -69,9 +72,12 @@ class Rounds {
   readonly #troubles = new Map<string, number>();
   #rounds = 0;
   #operations = 0;
-  /** Keys on which so much happened at once that the search for an order was given up. */
+  /** Number of keys whose history was too concurrent for the linearizability search to finish. */
   #undecided = 0;
-  /** Rounds in which a node was taken for dead: more happened than was meant to. */
+  /**
+   * Number of rounds left unchecked because a node was suspected dead, which exceeds the intended
+   * fault.
+   */
   #spoilt = 0;
 
   constructor(ring: RingProcess, strike: Strike, areClocksApart: boolean) {
@@ -83,9 +89,9 @@ class Rounds {
   get summary(): string {
     const errors = [...this.#troubles].map(([text, count]) => `${count} times ${text}`);
     return [
-      `${this.#rounds} rounds, ${this.#operations} operations, ${this.bad} contradictory`,
+      `${this.#rounds} rounds, ${this.#operations} operations, ${this.bad} violations`,
       `${this.#undecided} undecided`,
-      `${this.#spoilt} not judged: a node was taken for dead`,
+      `${this.#spoilt} not checked because a node was suspected dead`,
       ...errors,
     ].join('; ');
   }

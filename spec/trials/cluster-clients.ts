@@ -1,8 +1,8 @@
 /**
- * Unmodified cluster clients with their defaults while the first owner of their keys dies. A client
- * asks the master of a slot, which is its first owner; every other node answers for it as well, so
- * ioredis, which asks any node when one is gone, should notice nothing. node-redis and redis-py
- * wait for a new slot map: their writes go on once the dead node's slots have moved in it.
+ * Tests stock cluster clients with default settings while the coordinator of their keys is killed.
+ * Clients send commands to a slot's master, which is its preferred coordinator, but any node can
+ * serve the slot. ioredis falls back to another node, so it should see no errors. node-redis and
+ * redis-py resume writing once the slot map has reassigned the dead node's slots.
  */
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
@@ -22,8 +22,9 @@ const rounds = 3;
 const keysOfVictim = 50;
 const movedMs = 6000;
 /**
- * node-redis asks for the slot map at its first attempt to reconnect that is 5 s after the first of
- * them: 5.1 to 6.5 s after the death, by its back-off. Had it found the old one, it would be 10 s.
+ * node-redis refreshes the slot map on the first reconnection attempt that is at least 5 s after
+ * the initial one. With its backoff, that is 5.1 to 6.5 s after the kill. If the map were still
+ * stale then, recovery would take 10 s.
  */
 const nodeRedisMovedMs = 7000;
 const attemptEveryMs = 100;
@@ -32,7 +33,7 @@ const directives = ['--cluster-enabled', 'yes', '--quorum', '3', '2', '2'];
 
 export const clusterClients: Trial = {
   name: 'cluster-clients',
-  summary: `ioredis, node-redis and redis-py cluster, kill -9 of the first owner of their keys`,
+  summary: 'ioredis, node-redis and redis-py cluster clients while their coordinator is killed',
 
   async run(report: Report, lab: Lab) {
     const ring = await lab.start({ nodes: nodesCount, directives });
@@ -40,7 +41,7 @@ export const clusterClients: Trial = {
     await moving(report, ring, { name: 'node-redis', write: nodeRedis, limitMs: nodeRedisMovedMs });
     if (isInstalled('python3-redis')) {
       await moving(report, ring, { name: 'redis-py', write: redisPy, limitMs: movedMs });
-    } else report.note('python3-redis is not installed: redis-py is left out');
+    } else report.note('skipping redis-py: python3-redis is not installed');
   },
 };
 
@@ -72,19 +73,22 @@ async function ioredis(report: Report, ring: RingProcess): Promise<void> {
     errorsOf(samples),
   );
   report.note(`slowest ${slowest(samples).toFixed(0)} ms`);
-  report.none('ioredis: no answer is wrong', wrong);
+  report.none('ioredis: all replies are correct', wrong);
   const lost = await lostOf(ring, acknowledged);
   report.none(`ioredis: none of ${acknowledged.length} acknowledged writes is lost`, lost);
 }
 
-/** Dead until the others' slot map has moved on, or for so long; then a member again, hints empty. */
+/**
+ * Kills the node, waits up to `downMs` for its slots to be reassigned, restarts it and waits for
+ * the ring to recover. Returns a summary of the timings.
+ */
 async function killedAndBack(ring: RingProcess, victim: RingNode): Promise<string> {
   const index = ring.nodes.indexOf(victim);
   const beganMs = performance.now();
   await victim.kill('SIGKILL');
   const other = ring.node((index + 1) % nodesCount);
   const hasMoved = async () => !(await mastersOf(other)).has(victim.port);
-  const moved = await until('its slots have moved', hasMoved, downMs).then(
+  const moved = await until('the slots of the dead node are reassigned', hasMoved, downMs).then(
     () => `its slots moved after ${(performance.now() - beganMs).toFixed(0)} ms`,
     () => `its slots had not moved after ${downMs} ms`,
   );
@@ -97,7 +101,7 @@ async function killedAndBack(ring: RingProcess, victim: RingNode): Promise<strin
 async function back(ring: RingProcess): Promise<void> {
   for (const node of ring.nodes) {
     const isUp = async () => (await node.info('members_up')) === String(nodesCount);
-    await until(`${node.name} hears all`, isUp);
+    await until(`${node.name} sees all members up`, isUp);
   }
   await ring.settled();
   await ring.hintsDelivered();
@@ -106,13 +110,17 @@ async function back(ring: RingProcess): Promise<void> {
 interface Client {
   readonly name: string;
   readonly limitMs: number;
-  /** Kills the first owner of all the keys; settles with the ms until each is written again. */
+  /**
+   * Kills the coordinator of `keys` and returns the milliseconds until all of them were written
+   * again.
+   */
   write(victim: RingNode, seed: RingNode, keys: readonly string[]): Promise<number>;
 }
 
 /**
- * The node that the slot map names first is left out: redis-py 4.3 (Debian 12) can never again read
- * a map once that one is gone, of any Redis Cluster (`cannot pickle '_thread.lock'`; 8.1 can).
+ * Measures how soon a client resumes writing after a kill. The first node in the slot map is never
+ * killed: without it, redis-py 4.3 (Debian 12) cannot refresh the map of any Redis Cluster (`cannot
+ * pickle '_thread.lock'`). Version 8.1 is not affected.
  */
 async function moving(
   report: Report,
@@ -139,7 +147,7 @@ async function moving(
   );
 }
 
-/** Each key gets an attempt in a steady beat; the first that succeeds counts. */
+/** Retries a write to each key at a fixed interval until one succeeds. */
 async function nodeRedis(
   victim: RingNode,
   { host, port }: RingNode,
@@ -205,17 +213,17 @@ async function keysOf(ring: RingProcess, victim: RingNode, prefix: string): Prom
 
 function nodeOf(ring: RingProcess, name: string | undefined): RingNode {
   const found = ring.nodes.find((node) => node.name === name);
-  if (found === undefined) throw new Error(`no node is called ${name}`);
+  if (found === undefined) throw new Error(`unknown node ${name}`);
   return found;
 }
 
-/** Ports of the nodes that the slot map has as masters. */
+/** Returns the ports of the masters in the node's slot map. */
 async function mastersOf({ client }: RingNode): Promise<Set<unknown>> {
   const rows = await client.cluster('SLOTS');
   return new Set(rows.map(([, , master]) => master?.[1]));
 }
 
-/** One client for all the loops. */
+/** Returns a factory that shares one client among all workload loops. */
 function single<T>(client: T): () => T {
   return () => client;
 }

@@ -1,9 +1,9 @@
-/** Whether commands cost the same in a large collection as in a small one. */
+/** Checks that commands are about as fast on a large collection as on a small one. */
 import type { Redis } from 'ioredis';
 import { median } from '../../bench/table.ts';
 import { type Report, times } from './trial.ts';
 
-/** By their names in the report. */
+/** The commands to measure, keyed by their label in the report. */
 export type Commands<Key> = Readonly<Record<string, (client: Redis, key: Key) => Promise<unknown>>>;
 
 const rounds = 9;
@@ -32,7 +32,7 @@ export async function compareCosts<Key>(
     const shares: number[] = [];
     while (shares.length < rounds) shares.push((await cost(large)) / (await cost(small)));
     const share = median(shares);
-    const rule = `${name} costs at most ${costShareMax} times as much in the large one`;
+    const rule = `${name} takes at most ${costShareMax} times as long on the large collection`;
     report.check(share <= costShareMax, rule, share.toFixed(2));
   }
 }

@@ -1,7 +1,7 @@
 /**
- * A file system of its own for each node (root): ext4 in a file, mounted over a loop device. What
- * the file holds at some moment is what a disk holds when the power fails: all that was synced, and
- * of the rest what the kernel happened to have written.
+ * Gives each node its own ext4 image, mounted through a loop device. Requires root. A copy of the
+ * image is equivalent to the disk after a power failure: it contains all synced data, plus any
+ * unsynced data that the kernel happened to write back.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -13,7 +13,7 @@ const size = '256M';
 
 export class DiskImages {
   readonly #directory = mkdtempSync(join(tmpdir(), 'redynamo-images-'));
-  /** Mount point -> image. */
+  /** Maps each mount point to its image file. */
   readonly #images = new Map<string, string>();
   #count = 0;
 
@@ -28,14 +28,14 @@ export class DiskImages {
     this.#mount(DiskImages.mountOf(node), image);
   }
 
-  /** Its disk as it is now, for `replace`; the node should stand still. */
+  /** Snapshots the node's disk for use with `replace`. Pause the node first. */
   copy(node: RingNode): string {
     const copy = this.#newImage();
     run('cp', '--sparse=always', this.#images.get(DiskImages.mountOf(node)) ?? '', copy);
     return copy;
   }
 
-  /** The node has ended. */
+  /** Replaces the node's disk with `image`. The node must not be running. */
   replace(node: RingNode, image: string): void {
     const mount = DiskImages.mountOf(node);
     run('umount', mount);

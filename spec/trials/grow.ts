@@ -1,7 +1,7 @@
 /**
- * A founder with data lets four nodes in, one after another, and one of them leaves, while clients
- * go on: no error, nothing lost, every increment counted once, and in the end each node holds what
- * it owns and nothing else.
+ * Grows a single node with data to five nodes, one at a time, then removes one, all under load.
+ * Clients must see no errors, no write may be lost, every increment must count once, and each node
+ * must end up with only the records it owns.
  */
 import { infoOf, type RingProcess, until } from '../support/ring-process.ts';
 import { contentOf, errorsOf, SteadyLoad } from '../support/steady-load.ts';
@@ -18,12 +18,14 @@ const everyMs = 20;
 const changeTimeoutMs = 300_000;
 const droppedTimeoutMs = 60_000;
 const calmMs = 3000;
-/** A node's share of the keys is not exactly that of the partitions. */
+/**
+ * Tolerance for the difference between a node's share of the keys and its share of the partitions.
+ */
 const shareSlack = 0.1;
 
 export const grow: Trial = {
   name: 'grow',
-  summary: `a founder of ${keysCount} keys is joined by four, then one leaves, under light load`,
+  summary: `four nodes join a node with ${keysCount} keys, then one leaves, under light load`,
 
   async run(report: Report, lab: Lab) {
     const ring = await lab.start({ nodes: 1 });
@@ -51,7 +53,7 @@ export const grow: Trial = {
     await sleep(calmMs);
     await load.stop();
     report.none(`no error in ${load.samples.length} operations`, errorsOf(load.samples));
-    report.none('no answer is wrong', load.wrong);
+    report.none('all replies are correct', load.wrong);
     await ring.hintsDelivered();
     await checkData(report, ring, [...keys, ...load.acknowledged], load);
   },
@@ -75,12 +77,14 @@ async function checkData(
   const beganMs = performance.now();
   const isDropped = async () =>
     (await infoOf(ring.nodes, 'records')).reduce((a, b) => a + b) === replicas * total;
-  await until('what moved away is dropped', isDropped, droppedTimeoutMs).catch(() => {});
+  await until('former owners have dropped their records', isDropped, droppedTimeoutMs).catch(
+    () => {},
+  );
   const records = await infoOf(ring.nodes, 'records');
   const sum = records.reduce((a, b) => a + b);
   report.check(
     sum === replicas * total,
-    `the nodes together hold ${replicas} of each record`,
+    `the ring holds ${replicas} replicas of each record`,
     `${records.join(' + ')} = ${sum} of ${replicas * total}, seen after ` +
       `${((performance.now() - beganMs) / 1000).toFixed(1)} s`,
   );
@@ -91,5 +95,5 @@ async function checkData(
     const found = (records[at] ?? 0) / sum;
     return Math.abs(found / share - 1) <= shareSlack ? [] : [`${name} ${found}, not ${share}`];
   });
-  report.none('each holds the share that it owns', uneven);
+  report.none('each node stores records in proportion to its partitions', uneven);
 }

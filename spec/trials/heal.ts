@@ -1,8 +1,8 @@
 /**
- * What a ring repairs and forgets by itself: a node that was down for a minute without any hints is
- * made equal by anti-entropy alone; then it is quiet, also while keys expire; and what is deleted
- * while an owner is away is forgotten once that is back or given up, and stays deleted, whatever
- * node returns.
+ * Tests anti-entropy and tombstone purging. A node that was down for a minute without hints must
+ * converge through anti-entropy alone. After that, no records may be transferred, even while keys
+ * expire. Tombstones written while an owner is down must be purged once it returns or is removed,
+ * and the keys must stay deleted in both cases.
  */
 import { infoOf, type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { SteadyLoad } from '../support/steady-load.ts';
@@ -16,7 +16,9 @@ const equalTimeoutMs = 120_000;
 const quietMs = 70_000;
 const expiringCount = 10_000;
 const deletedCount = 10_000;
-/** Owners agree, wait for a minute and a half, and forget; looked at every few seconds. */
+/**
+ * Purging takes agreement among the owners plus a 90 s grace period, and runs every few seconds.
+ */
 const forgetTimeoutMs = 300_000;
 const awayMs = 110_000;
 const returnedMs = 10_000;
@@ -24,7 +26,7 @@ const askedAtOnce = 50;
 
 export const heal: Trial = {
   name: 'heal',
-  summary: 'anti-entropy after a minute without hints, expiry, and what becomes of deletes',
+  summary: 'anti-entropy after a minute of downtime without hints, expiry, and tombstone purging',
 
   async run(report: Report, lab: Lab) {
     const directives = ['--hint-quota-bytes', '0'];
@@ -47,9 +49,9 @@ export const heal: Trial = {
     ];
     const unequal = await lastingUnequalOf(ring, keys, equalTimeoutMs);
     const seconds = ((performance.now() - beganMs) / 1000).toFixed(1);
-    report.none(`the owners of ${keys.length} keys hold the same`, unequal);
+    report.none(`the replicas of ${keys.length} keys converge`, unequal);
     report.note(
-      `${seconds} s after the return, ${await sumOf(ring, 'sync_records_sent')} records sent`,
+      `${seconds} s after the restart, ${await sumOf(ring, 'sync_records_sent')} records sent`,
     );
     await expire(report, ring);
     await forget(report, ring);
@@ -57,7 +59,7 @@ export const heal: Trial = {
   },
 };
 
-/** At rest nothing is sent, whatever expires meanwhile. */
+/** Checks that expiring keys cause no anti-entropy transfers in an idle ring. */
 async function expire(report: Report, ring: RingProcess): Promise<void> {
   await times(expiringCount, askedAtOnce, async (index) => {
     const { client } = ring.node(index % nodesCount);
@@ -67,39 +69,50 @@ async function expire(report: Report, ring: RingProcess): Promise<void> {
   const before = await sumOf(ring, 'sync_records_sent');
   await sleep(quietMs);
   const sent = (await sumOf(ring, 'sync_records_sent')) - before;
-  report.check(sent === 0, `nothing is sent while ${expiringCount} keys expire`, `${sent} records`);
+  report.check(
+    sent === 0,
+    `no records are sent while ${expiringCount} keys expire`,
+    `${sent} records`,
+  );
 }
 
-/** An owner is away while keys are deleted, and comes back. */
+/** Checks that tombstones are kept while an owner is down and purged after it returns. */
 async function forget(report: Report, ring: RingProcess): Promise<void> {
   const keys = await deletedWithout(ring, 3, 'gone');
   const before = await sumOf(ring, 'tombstones_reaped', 3);
   await sleep(awayMs);
   const early = (await sumOf(ring, 'tombstones_reaped', 3)) - before;
-  report.check(early === 0, 'nothing is forgotten while an owner is away', `${early} records`);
+  report.check(early === 0, 'no tombstone is purged while an owner is down', `${early} records`);
   await ring.restart(3);
-  await checkForgotten(report, ring, 'after its return');
+  await checkForgotten(report, ring, 'after the owner returns');
   report.none('the keys stay deleted on every node', await present(ring.nodes, keys));
 }
 
-/** It does not come back, the ring gives it up, and forgets; then it returns with its old disk. */
+/**
+ * Checks that tombstones are purged once a dead owner is removed, and that restarting it on its old
+ * disk does not resurrect the keys.
+ */
 async function giveUp(report: Report, ring: RingProcess): Promise<void> {
   const keys = await deletedWithout(ring, 3, 'given-up');
   const former = ring.node(3);
   const others = ring.nodes.slice(0, 3);
-  await until('it may be removed', async () => {
+  await until('DYN.RING REMOVE succeeds', async () => {
     await ring.node(0).client.call('DYN.RING', 'REMOVE', former.name);
     return true;
   });
-  await checkForgotten(report, ring, 'without a former owner', 3);
+  await checkForgotten(report, ring, 'after the owner is removed', 3);
   await ring.restart(3).catch(() => {});
   await sleep(returnedMs);
-  report.none('the keys stay deleted when it returns', await present(others, keys));
+  report.none('the keys stay deleted when the removed node restarts', await present(others, keys));
   const answer = await former.client.get(keys[0] ?? '').catch(String);
-  report.check(/CLUSTERDOWN|ECONN|closed/i.test(`${answer}`), 'it serves no client', `${answer}`);
+  report.check(
+    /CLUSTERDOWN|ECONN|closed/i.test(`${answer}`),
+    'the removed node rejects clients',
+    `${answer}`,
+  );
 }
 
-/** Written while all are there, deleted while that one is not. */
+/** Writes keys while all nodes are up, kills node `index`, deletes the keys and returns them. */
 async function deletedWithout(
   ring: RingProcess,
   index: number,
@@ -126,10 +139,10 @@ async function checkForgotten(
   const beganMs = performance.now();
   const dead = (): Promise<number> => sumOf(ring, 'tombstones', count);
   const isForgotten = async (): Promise<boolean> => (await dead()) === 0;
-  await until('they are forgotten', isForgotten, forgetTimeoutMs).catch(() => {});
+  await until('the tombstones are purged', isForgotten, forgetTimeoutMs).catch(() => {});
   const seconds = ((performance.now() - beganMs) / 1000).toFixed(0);
   const left = await dead();
-  report.check(left === 0, `tombstones are gone ${when}`, `${left} left after ${seconds} s`);
+  report.check(left === 0, `tombstones are purged ${when}`, `${left} left after ${seconds} s`);
 }
 
 async function present(

@@ -1,4 +1,4 @@
-/** Job queues as applications use them, each behind the same few methods. */
+/** Adapters that give the Bull and BullMQ job queues a common interface. */
 import Bull from 'bull';
 import { Queue, Worker } from 'bullmq';
 
@@ -8,9 +8,9 @@ export interface Address {
 }
 
 export interface Job {
-  /** A job that is added again under its name is there once. */
+  /** The job id. Adding the same id again does not create a duplicate. */
   readonly name: string;
-  /** The lowest comes first. */
+  /** Lower values run first. */
   readonly priority: number;
   readonly delayMs: number;
 }
@@ -31,12 +31,12 @@ export interface JobLibrary {
 }
 
 const queueName = 'jobs';
-/** A job whose worker has not heard of it runs again after this time or twice that. */
+/** A job that never reached its worker is retried after one to two of these intervals. */
 const stalledMs = 5000;
-/** A job may stall with each kill. */
+/** Allow many stalls, because every kill may stall the same job again. */
 const stalls = { stalledInterval: stalledMs, lockDuration: stalledMs, maxStalledCount: 10 };
 
-/** Broken connections are expected. */
+/** Ignores connection errors, which are expected when nodes are killed. */
 function ignore(): void {}
 
 function optionsOf({ name, priority, delayMs }: Job) {

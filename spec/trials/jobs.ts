@@ -1,7 +1,7 @@
 /**
- * Job queues with a producer and a worker at each node. While all nodes are up each job runs once,
- * by priority, and a delayed one not before its time. When nodes are killed none is lost, and those
- * that ran twice are named.
+ * Job queue trials with a producer and a worker on each node. While all nodes are up, every job
+ * must run exactly once, in priority order, and not before its delay has elapsed. When nodes are
+ * killed, no job may be lost, and jobs that ran twice are listed.
  */
 import { type RingProcess, until } from '../support/ring-process.ts';
 import { type Closable, type Job, type JobLibrary, jobLibraries } from './job-libraries.ts';
@@ -19,23 +19,23 @@ const addAgainMs = 100;
 const addTriesMax = 100;
 const busyWorker = 5;
 const doneWithinMs = 300_000;
-/** A job that has stalled has run again by then. */
+/** Time to wait at the end so that stalled jobs are retried. */
 const afterwardsMs = 12_000;
 const directives = ['--close-on-uncertain', 'yes'];
 
-/** One run of a job. */
+/** One execution of a job. */
 interface Run {
   readonly name: string;
   readonly worker: number;
   readonly atMs: number;
 }
 
-/** The producers and workers of one library at a ring, and what they have done. */
+/** Runs one library's producers and workers against a ring and records the job executions. */
 class Application {
   readonly runs: Run[] = [];
   /** The names of the jobs that have run. */
   readonly done = new Set<string>();
-  /** By the names of the jobs. */
+  /** Earliest permitted start time of each job, by name. */
   readonly dueAtMs = new Map<string, number>();
   readonly #library: JobLibrary;
   readonly #ring: RingProcess;
@@ -46,7 +46,7 @@ class Application {
     this.#ring = ring;
   }
 
-  /** Adds all jobs, and tries each up to so many times. */
+  /** Adds all jobs, making up to `tries` attempts for each. */
   async produce(tries: number): Promise<void> {
     const producers = this.#ring.nodes.map((node) => this.#library.producer(node));
     this.#open.push(...producers);
@@ -75,7 +75,7 @@ class Application {
     }
   }
 
-  /** Settles when so many jobs have run, or when it is too late for that. */
+  /** Waits until `count` distinct jobs have run. Returns normally on timeout. */
   async reach(count: number): Promise<void> {
     const isSo = async (): Promise<boolean> => this.done.size >= count;
     await until(`${count} jobs have run`, isSo, doneWithinMs, 0).catch(() => {});
@@ -99,7 +99,7 @@ class Application {
     return this.runs.filter(isEarly).map(({ name }) => name);
   }
 
-  /** Jobs without a delay that a worker ran after one that is less urgent. */
+  /** Undelayed jobs that a worker ran after a less urgent job. */
   get overtaken(): readonly string[] {
     const reached = new Map<number, number>();
     return this.runs.flatMap(({ name, worker }) => {
@@ -118,7 +118,7 @@ async function whileAllAreUp(report: Report, application: Application): Promise<
   await application.reach(jobs.length);
   await application.close();
   report.none('no job runs twice', application.repeated);
-  report.none('each worker gets the jobs by their priority', application.overtaken);
+  report.none('each worker receives jobs in priority order', application.overtaken);
 }
 
 async function overKills(
@@ -145,7 +145,7 @@ async function overKills(
 
 const settings = [
   { name: '1', nodes: 1, summary: 'on one node', run: whileAllAreUp },
-  { name: '3', nodes: 3, summary: 'over three nodes', run: whileAllAreUp },
+  { name: '3', nodes: 3, summary: 'on three nodes', run: whileAllAreUp },
   { name: 'kills', nodes: 3, summary: 'while each of three nodes is killed', run: overKills },
 ];
 
@@ -159,7 +159,7 @@ export function trialsOf(library: JobLibrary): readonly Trial[] {
       const application = new Application(library, ring);
       await run(report, application, ring);
       report.none('no job is lost', application.lost);
-      report.none('no job runs before its time', application.early);
+      report.none('no delayed job runs early', application.early);
     },
   }));
 }

@@ -1,4 +1,4 @@
-/** A ring of real processes, and the equipment by which a trial reaches it. */
+/** Runs a ring of real processes with the fault-injection fixtures that a trial requests. */
 import { spawnSync } from 'node:child_process';
 import { type RingOptions, RingProcess } from '../support/ring-process.ts';
 import { isInstalled } from '../support/server-process.ts';
@@ -21,7 +21,7 @@ const needs: Readonly<Record<Equipment, { readonly lack: string; isThere(): bool
   },
 };
 
-/** Why they cannot be had here. */
+/** Lists the prerequisites of the given fixtures that this machine does not meet. */
 export function lacksOf(wanted: readonly Equipment[] = []): readonly string[] {
   return wanted.flatMap((one) => (needs[one].isThere() ? [] : [needs[one].lack]));
 }
@@ -40,7 +40,7 @@ export class Lab {
     this.#clocks = wanted.includes('clocks') ? new WallClocks() : undefined;
   }
 
-  /** Founds a ring, in place of the one before. */
+  /** Creates a ring, replacing the previous one if there is any. */
   async start(options: RingOptions): Promise<RingProcess> {
     await this.#ring?.remove();
     const far = this.#hasCables ? ['--peer-secret', 'trial', '--protected-mode', 'no'] : [];
@@ -90,6 +90,6 @@ export class Lab {
 }
 
 function given<T>(thing: T | undefined): T {
-  if (thing === undefined) throw new Error('the trial has not asked for this');
+  if (thing === undefined) throw new Error('the trial did not set up this fixture');
   return thing;
 }

@@ -1,11 +1,14 @@
-/** A hash of a million fields: what commands cost beside one of ten, its memory, and its DEL. */
+/**
+ * Tests a hash with a million fields: command latency compared with a ten-field hash, memory use,
+ * and the latency of DEL.
+ */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
 import { below, type Commands, compareCosts, msOf } from './costs.ts';
 import type { Lab } from './lab.ts';
 import { type Report, type Trial, times } from './trial.ts';
 import { memoryOf } from './vitals.ts';
 
-/** One hash tag: the same node decides on both, so a request takes the same way. */
+/** The shared hash tag gives both keys the same coordinator, so their latencies are comparable. */
 const large = '{hash}large';
 const small = '{hash}small';
 const sizes = { [large]: 1_000_000, [small]: 10 } as const;
@@ -14,7 +17,9 @@ type Hash = keyof typeof sizes;
 const fieldsTogetherMax = 1000;
 const value = 'x'.repeat(20);
 const deleteMsMax = 10;
-/** As docs/operating.md says: `cache-bytes`, half of it for collections, and the rest of a node. */
+/**
+ * Memory budget: `cache-bytes`, half as much again for collections, and the node's fixed overhead.
+ */
 const memoryMbMax = 256 + 128 + 140;
 
 const field = (hash: Hash): string => `field:${below(sizes[hash])}`;
@@ -23,7 +28,7 @@ const commands: Commands<Hash> = {
   HSET: (client, hash) => client.hset(hash, field(hash), value),
   HGET: (client, hash) => client.hget(hash, field(hash)),
   HLEN: (client, hash) => client.hlen(hash),
-  'HDEL, with an HSET that puts it back,': async (client, hash) => {
+  'HDEL followed by HSET': async (client, hash) => {
     const name = field(hash);
     await client.hdel(hash, name);
     await client.hset(hash, name, value);
@@ -41,16 +46,20 @@ async function fill({ client }: RingNode, hash: Hash): Promise<void> {
 async function checkEnd(report: Report, ring: RingProcess): Promise<void> {
   const { client } = ring.node(0);
   const mostMb = Math.max(...ring.nodes.map(({ pid }) => memoryOf(pid)));
-  report.check(mostMb <= memoryMbMax, `a node takes at most ${memoryMbMax} MB`, mostMb.toFixed(0));
-  report.check((await client.hlen(large)) === sizes[large], 'all fields are there');
-  // The first one compiles the code.
+  report.check(
+    mostMb <= memoryMbMax,
+    `each node uses at most ${memoryMbMax} MB`,
+    mostMb.toFixed(0),
+  );
+  report.check((await client.hlen(large)) === sizes[large], 'no field is missing');
+  // Warm up the DEL code path before timing it.
   await client.del(small);
   const tookMs = await msOf(() => client.del(large));
   report.check(tookMs < deleteMsMax, `DEL takes under ${deleteMsMax} ms`, tookMs.toFixed(1));
   const left = await Promise.all(ring.nodes.map((node) => node.client.hlen(large)));
   report.check(
     left.every((count) => count === 0),
-    'no node shows a field afterwards',
+    'the hash is empty on every node after DEL',
   );
 }
 

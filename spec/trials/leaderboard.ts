@@ -1,13 +1,13 @@
 /**
- * A sorted set of a million members: what commands cost beside one of a thousand, and how soon it
- * answers after a restart, or after its first owner was killed.
+ * Tests a sorted set with a million members: command latency compared with a thousand-member set,
+ * and the time until it is readable after a restart or after its coordinator is killed.
  */
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { below, type Commands, compareCosts, msOf } from './costs.ts';
 import type { Lab } from './lab.ts';
 import { type Report, sleep, type Trial, times } from './trial.ts';
 
-/** One hash tag: the same node decides on both, so a request takes the same way. */
+/** The shared hash tag gives both keys the same coordinator, so their latencies are comparable. */
 const large = '{board}large';
 const small = '{board}small';
 const sizes = { [large]: 1_000_000, [small]: 1000 } as const;
@@ -17,7 +17,7 @@ const addsTogether = 1000;
 const scoreMsMax = 100;
 const readyMsMax = 5000;
 const takeOverMsMax = 1000;
-/** The other owners have read the key by then. */
+/** Time allowed for the other owners to preload the key. */
 const readAheadMs = 20_000;
 
 const member = (board: Board): string => `player:${below(sizes[board])}`;
@@ -41,7 +41,7 @@ async function fill({ client }: RingNode, board: Board): Promise<void> {
   });
 }
 
-/** The score and the rank of one member, which no restart may change. */
+/** Returns the score and rank of a fixed member, for comparison across restarts. */
 async function standingAt({ client }: RingNode): Promise<string> {
   return `${await client.zscore(large, 'player:7')} ${await client.zrank(large, 'player:7')}`;
 }
@@ -54,11 +54,11 @@ async function restart(report: Report, ring: RingProcess): Promise<void> {
     const startMs = await msOf(() => ring.restart(0));
     const scoreMs = await msOf(() => node.client.zscore(large, member(large)));
     const readyMs = startMs + scoreMs + (await msOf(() => node.client.zrank(large, 'player:7')));
-    report.note(`serves ${startMs.toFixed(0)} ms after a start that follows ${signal}`);
-    report.check(scoreMs <= scoreMsMax, 'a score comes at once', `${scoreMs.toFixed(0)} ms`);
-    const rule = `a rank comes within ${readyMsMax / 1000} s of the start`;
+    report.note(`ready in ${startMs.toFixed(0)} ms when restarted after ${signal}`);
+    report.check(scoreMs <= scoreMsMax, 'ZSCORE replies immediately', `${scoreMs.toFixed(0)} ms`);
+    const rule = `ZRANK replies within ${readyMsMax / 1000} s of the start`;
     report.check(readyMs <= readyMsMax, rule, `${readyMs.toFixed(0)} ms`);
-    report.check((await standingAt(node)) === before, 'both are what they were');
+    report.check((await standingAt(node)) === before, 'the score and rank are unchanged');
   }
 }
 
@@ -70,14 +70,14 @@ async function killFirstOwner(report: Report, ring: RingProcess): Promise<void> 
   const before = await standingAt(other);
   await first.kill();
   const isAsBefore = async (): Promise<boolean> => (await standingAt(other)) === before;
-  const tookMs = await msOf(() => until('the rank is what it was', isAsBefore));
-  const rule = `the next owner answers with the same rank within ${takeOverMsMax / 1000} s`;
+  const tookMs = await msOf(() => until('the previous rank is returned', isAsBefore));
+  const rule = `the new coordinator returns the same rank within ${takeOverMsMax / 1000} s`;
   report.check(tookMs <= takeOverMsMax, rule, `${tookMs.toFixed(0)} ms`);
 }
 
 const settings = [
   { nodes: 1, summary: 'one node restarts', trouble: restart },
-  { nodes: 3, summary: 'its first owner is killed', trouble: killFirstOwner },
+  { nodes: 3, summary: 'its coordinator is killed', trouble: killFirstOwner },
 ];
 
 export const leaderboardTrials: readonly Trial[] = settings.map(({ nodes, summary, trouble }) => ({

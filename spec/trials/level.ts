@@ -1,7 +1,7 @@
 /**
- * Data that come and go all the time: caches, sessions and rate limiters whose keys live for
- * seconds, and queues that are filled and emptied. What has gone must cost nothing, so from the
- * third minute on nothing grows any more, and nothing becomes slower.
+ * Steady-state trials for high-churn data: keys that live for seconds, as in caches, sessions and
+ * rate limiters, and queues that are filled and drained. Removed data must have no lasting cost, so
+ * resource use and latency must stop growing by the third minute.
  */
 import { Stream } from '../support/open-load.ts';
 import type { Connection } from '../support/steady-load.ts';
@@ -11,15 +11,17 @@ import { checkLevel, lineOf, medianOf, type Vitals, vitalsHead, vitalsOf } from 
 
 const defaultRate = 5000;
 const lifeMs = 10_000;
-/** A machine that cannot take so many is sent fewer, and the first column shows it. */
+/**
+ * Limit on outstanding requests. A slow machine gets a lower rate, which the first column reports.
+ */
 const openMost = 2000;
 const lookEveryMs = 10_000;
-/** In the third minute, and in the last. */
+/** Samples per minute. The third minute is compared with the last. */
 const looksEach = 6;
 const levelAfter = 3 * looksEach;
 const defaultMinutes = 10;
 const value = 'x'.repeat(100);
-/** What chance makes of the slowest of a hundred, beside a quarter more. */
+/** Allowance for noise in p99 latency, on top of a 25% margin. */
 const slackMs = 5;
 
 interface Traffic {
@@ -30,13 +32,13 @@ interface Traffic {
 
 const shortLived: Traffic = {
   name: 'short-lived',
-  summary: `new keys a second that live ${lifeMs / 1000} s`,
+  summary: `new keys per second with a TTL of ${lifeMs / 1000} s`,
   ask: (client, index) => client.call('SET', `short:${index}`, value, 'PX', `${lifeMs}`),
 };
 
 const queue: Traffic = {
   name: 'queue',
-  summary: 'items a second that are pushed to a list and popped',
+  summary: 'list items pushed and popped per second',
   ask: async (client) => {
     await client.call('LPUSH', 'queue', value);
     await client.call('RPOP', 'queue');
@@ -76,27 +78,26 @@ function lasting({ name, summary, ask }: Traffic, nodes: number): Trial {
         waitsMs = [];
         const sent = ((stream.sent - sentBefore) * 1000) / lookEveryMs;
         sentBefore = stream.sent;
-        const moment = `${rows.length * 10} s, ${sent.toFixed(0)} a second, p99 ${p99Ms.toFixed(0)} ms`;
+        const moment = `${rows.length * 10} s, ${sent.toFixed(0)} per second, p99 ${p99Ms.toFixed(0)} ms`;
         console.log(lineOf(moment, row));
       }
       await stream.stop();
       report.none(
-        `none of ${stream.sent} fails`,
+        `all ${stream.sent} requests succeed`,
         [...errors].map(([text, count]) => `${count} times ${text}`),
       );
       const third = rows.slice(levelAfter - looksEach, levelAfter);
       checkLevel(report, medianOf(third), medianOf(rows.slice(-looksEach)));
-      // Of each minute the best look: the others were held up by chance.
+      // Use the best sample of each minute to filter out noise.
       const before = Math.min(...slowMs.slice(levelAfter - looksEach, levelAfter));
       const after = Math.min(...slowMs.slice(-looksEach));
       const found = `${before.toFixed(0)} -> ${after.toFixed(0)}`;
-      report.check(after <= before * 1.25 + slackMs, 'p99 ms: a level and not a slope', found);
+      report.check(after <= before * 1.25 + slackMs, 'p99 latency (ms) is stable', found);
       for (const client of clients) client.disconnect();
     },
   };
 }
 
-/** Of a hundred, all but one are faster. */
 function slowestOf(waitsMs: readonly number[]): number {
   const sorted = waitsMs.toSorted((a, b) => a - b);
   return sorted[Math.floor(sorted.length * 0.99)] ?? 0;

@@ -1,4 +1,4 @@
-/** What the clients of a load were promised, asked for again, and compared on all owners. */
+/** Checks that a workload's acknowledged writes can be read back and that their replicas agree. */
 import { type RingProcess, until } from '../support/ring-process.ts';
 import { contentOf, type SteadyLoad } from '../support/steady-load.ts';
 import { type Report, times } from './trial.ts';
@@ -6,14 +6,17 @@ import { type Report, times } from './trial.ts';
 const keysAtOnce = 200;
 const comparedAtOnce = 50;
 
-/** Asked through all nodes in turn; a read that is refused is repeated, and not a loss. */
+/**
+ * Reads the keys through the nodes round-robin and describes each missing or wrong value. A failed
+ * read is retried rather than counted as a loss.
+ */
 export async function lostOf(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
   const lost: string[] = [];
   for (let at = 0; at < keys.length; at += keysAtOnce) {
     const some = keys.slice(at, at + keysAtOnce);
     const { client } = ring.node((at / keysAtOnce) % ring.nodes.length);
     let found: (string | null)[] = [];
-    await until('the reads are answered', async () => {
+    await until('the reads succeed', async () => {
       found = await client.mget(some);
       return true;
     });
@@ -24,7 +27,7 @@ export async function lostOf(ring: RingProcess, keys: readonly string[]): Promis
   return lost;
 }
 
-/** Keys whose owners do not all hold the same version. */
+/** Returns the keys whose owners hold different versions. */
 async function unequalOf(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   await times(keys.length, comparedAtOnce, async (index) => {
@@ -37,7 +40,7 @@ async function unequalOf(ring: RingProcess, keys: readonly string[]): Promise<st
   return found;
 }
 
-/** Asks until there are none, for so long; those that are left. */
+/** Polls until all replicas agree or the timeout expires. Returns the keys that still differ. */
 export async function lastingUnequalOf(
   ring: RingProcess,
   keys: readonly string[],
@@ -48,7 +51,7 @@ export async function lastingUnequalOf(
     unequal = await unequalOf(ring, unequal);
     return unequal.length === 0;
   };
-  await until('all owners hold the same', isEqual, timeoutMs).catch(() => {});
+  await until('the replicas converge', isEqual, timeoutMs).catch(() => {});
   return unequal;
 }
 
@@ -60,7 +63,7 @@ export async function checkCounters(
   const odd: string[] = [];
   for (const { key, least, most } of counters) {
     const found = Number(await ring.node(0).client.get(key));
-    if (found < least || found > most) odd.push(`${key} is ${found}, not ${least}..${most}`);
+    if (found < least || found > most) odd.push(`${key} is ${found}, expected ${least}..${most}`);
   }
-  report.none('each counter has every increment that was acknowledged', odd);
+  report.none('each counter includes every acknowledged increment', odd);
 }

@@ -1,8 +1,8 @@
 /**
- * Months in minutes: a ring of three serves on while nodes die and come back, restart, join and
- * leave, a database is filled and flushed, and keys are written, deleted and expire. The data stay
- * the same, so afterwards nothing may cost more than before. The first node is never restarted: it
- * has all that one process gathers.
+ * A soak test that compresses months of operation into minutes. A three-node ring serves clients
+ * while nodes crash, restart, join and leave, a database is filled and flushed, and keys are
+ * written, deleted and expire. The live data set stays the same size, so resource use must not
+ * grow. The first node is never restarted, which exposes leaks within a process.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,17 +21,19 @@ const lastingKeys = Array.from({ length: 5000 }, (_, index) => `lasting:${index}
 const keysAtOnce = 200;
 const flushedKeys = 500;
 const awayMs = 8000;
-/** Few partitions change their owners sooner, and a small cache is full after the first month. */
+/**
+ * Few partitions speed up ring changes, and a small cache fills during the first simulated month.
+ */
 const directives = ['--databases', '2', '--partitions', '64', '--cache-bytes', '32mb'];
 const changeTimeoutMs = 300_000;
 const equalTimeoutMs = 60_000;
 /**
- * In which the owners forget what is dead: 90 s after they agreed, and the few records that they did
- * not agree about at once a round later.
+ * Time allowed for purging tombstones. Owners purge them 90 s after agreeing; the few they did not
+ * agree on at first follow one round later.
  */
 const restMs = 120_000;
 const leftMost = 100;
-/** What was deleted last is compacted meanwhile. */
+/** Time allowed for compacting the most recent deletes. */
 const compactedMs = 8000;
 
 const reportFile = join(root, 'bench', 'results', 'months.md');
@@ -39,7 +41,7 @@ const reportFile = join(root, 'bench', 'results', 'months.md');
 const perSecond = 400;
 const openMost = 400;
 const value = 'x'.repeat(100);
-/** What clients do, in turn. */
+/** Client operations, issued round-robin. */
 const habits: readonly ((client: Redis, index: number) => Promise<unknown>)[] = [
   (client, index) => client.set(`session:${index}`, value, 'PX', 1000 + (index % 9000)),
   (client, index) => client.set(`job:${index}`, value).then(() => client.del(`job:${index}`)),
@@ -52,7 +54,7 @@ const habits: readonly ((client: Redis, index: number) => Promise<unknown>)[] = 
 
 export const months: Trial = {
   name: 'months',
-  summary: 'whether a ring grows with what has happened: nothing may, in 10 minutes (--minutes)',
+  summary: 'soak test: resource use must not grow over 10 minutes of churn (--minutes)',
 
   async run(report: Report, lab: Lab, { minutes = defaultMinutes, isReported }: Wish) {
     const endMs = performance.now() + minutes * 60_000 - restMs;
@@ -71,7 +73,7 @@ export const months: Trial = {
     };
     const before = await noted('before');
     const stop = traffic(ring);
-    // A process has its full size once it has been busy.
+    // Take the memory baseline after the first month, when the processes have warmed up.
     await month(ring, 1);
     const { 'memory MB': memory } = await noted('after month 1');
     for (let count = 2; performance.now() < endMs; count += 1) {
@@ -82,18 +84,18 @@ export const months: Trial = {
     await noted('when clients stop');
     const isForgotten = async (): Promise<boolean> =>
       (await infoOf(ring.nodes, 'tombstones')).every((count) => count <= leftMost);
-    await until('what is dead is forgotten', isForgotten, restMs).catch(() => {});
+    await until('the tombstones are purged', isForgotten, restMs).catch(() => {});
     await sleep(compactedMs);
     const after = await noted('at rest');
     if (isReported) writeFileSync(reportFile, `${lines.join('\n')}\n`);
     checkLevel(report, { ...before, 'memory MB': memory }, after);
-    report.none('no key that lasts is lost', await lostOf(ring, lastingKeys));
+    report.none('no persistent key is lost', await lostOf(ring, lastingKeys));
     const unequal = await lastingUnequalOf(ring, [...lastingKeys, busyKey], equalTimeoutMs);
-    report.none('all owners hold the same', unequal);
+    report.none('all replicas converge', unequal);
   },
 };
 
-/** Returns what ends it, and says then how much it was. */
+/** Starts the workload. Returns a function that stops it and summarizes its requests and errors. */
 function traffic({ nodes }: RingProcess): () => Promise<string> {
   const clients = nodes.map((node) => node.connect());
   const errors = new Map<string, number>();
@@ -109,11 +111,11 @@ function traffic({ nodes }: RingProcess): () => Promise<string> {
     await stream.stop();
     for (const client of clients) client.disconnect();
     const shown = [...errors].map(([word, count]) => `${word} x ${count}`).join(', ');
-    return `${stream.sent} requests, errors while nodes were away: ${shown || 0}`;
+    return `${stream.sent} requests, errors while nodes were down: ${shown || 0}`;
   };
 }
 
-/** Everything at once that happens to a ring in a month or a year. */
+/** Simulates a month of operational events: a crash, a join, a leave, two flushes and a restart. */
 async function month(ring: RingProcess, count: number): Promise<void> {
   const [killed, restarted] = count % 2 === 0 ? [1, 2] : [2, 1];
   await ring.node(killed).kill('SIGKILL');
@@ -129,7 +131,7 @@ async function month(ring: RingProcess, count: number): Promise<void> {
 async function fillAndFlush(ring: RingProcess): Promise<void> {
   const client = ring.node(0).connect();
   await client.select(1);
-  // A node that was killed a moment ago leaves writes in doubt.
+  // Ignore errors, because writes can be uncertain just after a node was killed.
   await times(flushedKeys, 50, async (index) => {
     await client.set(`flushed:${index}`, value).catch(() => {});
   });

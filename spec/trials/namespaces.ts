@@ -1,8 +1,8 @@
 /**
- * A network of its own for a ring: each node in a network namespace, joined by a bridge in one more,
- * from which the trial drives them. A cut moves the cables of some nodes to a second bridge: frames
- * between the sides vanish in silence, as when a switch fails, while the trial reaches all. Nothing
- * of it touches the network of the machine.
+ * An isolated network for a ring. Each node runs in its own network namespace, connected by a
+ * bridge in a hub namespace where the trial runs. A partition moves some nodes to a second bridge.
+ * Frames between the two sides are then silently dropped, as when a switch fails, while the trial
+ * can still reach every node. The host's network is not touched.
  */
 import { spawnSync } from 'node:child_process';
 
@@ -10,17 +10,17 @@ const hub = 'redynamo-hub';
 const hubAddress = '10.77.0.254';
 const whole = 'br0';
 const apart = 'br1';
-/** One for both bridges, so that nodes which know the hub find it on either. */
+/** Both bridges share a MAC address, so a node's ARP entry for the hub stays valid on either. */
 const hubMac = '02:00:00:00:00:fe';
 
 export function hostOf(index: number): string {
   return `10.77.0.${index + 1}`;
 }
 
-/** Runs a command where it reaches all nodes. */
+/** Command prefix for running in the hub namespace, which can reach all nodes. */
 export const hubPrefix: readonly string[] = ['ip', 'netns', 'exec', hub];
 
-/** Runs a node inside its namespace. */
+/** Returns the command prefix for running in a node's namespace. */
 export function prefixOf(index: number): string[] {
   return ['ip', 'netns', 'exec', nameOf(index)];
 }
@@ -34,7 +34,7 @@ function ip(line: string): void {
   if (status !== 0) throw new Error(`ip ${line}: ${stderr}`);
 }
 
-/** Needs root. What an earlier run left is replaced. */
+/** Creates the namespaces, replacing any left over from an earlier run. Requires root. */
 export function makeNamespaces(count: number): void {
   removeNamespaces(count);
   ip(`netns add ${hub}`);
@@ -62,7 +62,7 @@ export function removeNamespaces(count: number): void {
   spawnSync('ip', ['netns', 'del', hub]);
 }
 
-/** These nodes on one side, the others on the other. */
+/** Partitions the given nodes from the rest of the ring. */
 export function cut(nodes: readonly number[]): void {
   for (const index of nodes) {
     ip(`-n ${hub} link set ve${index} master ${apart}`);

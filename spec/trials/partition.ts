@@ -1,7 +1,8 @@
 /**
- * Two of five nodes cut off from three. Both sides go on taking
- * writes; neither ever answers nil for what only the other side holds; with `quorum-strict yes` the
- * side without W owners refuses in time. After the healing everything is there.
+ * Partitions a five-node ring into two and three nodes. Both sides must keep accepting writes, and
+ * neither may return nil for a key that only the other side holds. With `quorum-strict yes`, a side
+ * with fewer than W owners must fail writes promptly. After the partition heals, every acknowledged
+ * write must be readable.
  */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
 import { contentOf, errorWord } from '../support/steady-load.ts';
@@ -14,7 +15,7 @@ const many = [2, 3, 4];
 const keysCount = 500;
 const together = 16;
 const strictAnswerMs = 1000;
-/** In which a node may still find out that its peers are gone. */
+/** Time allowed for nodes to detect that their peers are unreachable. */
 const noticeMs = 1500;
 
 interface Side {
@@ -28,7 +29,7 @@ const sides: readonly Side[] = [
 
 export const partition: Trial = {
   name: 'partition',
-  summary: 'two of five nodes cut off from three, sloppy and strict, then healed',
+  summary: 'a 2/3 network partition and recovery, with sloppy and strict quorums',
   equipment: ['links'],
 
   async run(report: Report, lab: Lab) {
@@ -41,7 +42,7 @@ export const partition: Trial = {
   },
 };
 
-/** Outcome by its first word, or `ok`; and the slowest of them. */
+/** Counts request outcomes (`ok` or the error prefix) and tracks the maximum latency. */
 class Outcomes {
   readonly #counts = new Map<string, number>();
   slowestMs = 0;
@@ -57,7 +58,7 @@ class Outcomes {
     return word;
   }
 
-  /** Those other than `allowed`. */
+  /** Lists the outcomes that are not in `allowed`, with their counts. */
   except(...allowed: readonly string[]): string[] {
     return [...this.#counts].flatMap(([word, count]) =>
       allowed.includes(word) ? [] : [`${word} x ${count}`],
@@ -72,18 +73,18 @@ class Outcomes {
 
 async function sloppy(report: Report, { ring, links }: Lab): Promise<void> {
   const acknowledged = await writeThrough(ring, [0, 1, 2, 3, 4], 'before', new Outcomes());
-  report.check(acknowledged.length === keysCount, 'the whole ring takes writes');
+  report.check(acknowledged.length === keysCount, 'the healthy ring accepts every write');
   links.between(few, many, { isCut: true });
   for (const { name, members } of sides) {
     const first = new Outcomes();
     acknowledged.push(...(await writeThrough(ring, members, `first-${name}`, first)));
-    report.note(`the side of ${name}, SETs at once after the cut: ${first}`);
+    report.note(`${name}-node side, SETs immediately after the partition: ${first}`);
   }
   await sleep(noticeMs);
   for (const side of sides) {
     const later = new Outcomes();
     const written = await writeThrough(ring, side.members, `during-${side.name}`, later);
-    report.none(`the side of ${side.name} takes every write`, later.except('ok'));
+    report.none(`the ${side.name}-node side accepts every write`, later.except('ok'));
     report.note(`SETs: ${later}`);
     await checkReads(report, ring, side, acknowledged.slice(0, keysCount));
     await checkReads(report, ring, side, written);
@@ -114,16 +115,17 @@ async function strict(report: Report, { ring, links }: Lab): Promise<void> {
         const word = await outcomes.of(node.client.set(key, contentOf(key)));
         if (word === 'ok') acknowledged.push(key);
       });
-      const title = `the side of ${name}, ${moment}`;
+      const title = `${name}-node side, ${moment}`;
       report.note(`${title}: with two owners ${within}; with fewer ${without}`);
       const refused = without.except('UNAVAILABLE', 'UNCERTAIN');
-      report.none(`${title}: without W owners UNAVAILABLE or UNCERTAIN`, refused);
+      report.none(`${title}: writes without W owners fail with UNAVAILABLE or UNCERTAIN`, refused);
       report.check(
         without.slowestMs < strictAnswerMs,
-        `${title}: in under ${strictAnswerMs} ms`,
+        `${title}: writes fail within ${strictAnswerMs} ms`,
         without.slowestMs.toFixed(0),
       );
-      if (moment === 'later') report.none(`${title}: taken with W owners`, within.except('ok'));
+      if (moment === 'later')
+        report.none(`${title}: writes with W owners succeed`, within.except('ok'));
       else await sleep(noticeMs);
     }
   }
@@ -131,7 +133,7 @@ async function strict(report: Report, { ring, links }: Lab): Promise<void> {
   await healed(report, ring, acknowledged);
 }
 
-/** The keys that were acknowledged. */
+/** Writes keys through the given nodes and returns the keys that were acknowledged. */
 async function writeThrough(
   ring: RingProcess,
   members: readonly number[],
@@ -147,7 +149,7 @@ async function writeThrough(
   return acknowledged;
 }
 
-/** A value or a refusal; never nil, never another value. */
+/** Checks that each read returns the written value or UNAVAILABLE, never nil or another value. */
 async function checkReads(
   report: Report,
   ring: RingProcess,
@@ -163,12 +165,12 @@ async function checkReads(
     const found = await node.client.get(key).catch(errorWord);
     const kind = found === contentOf(key) ? 'value' : String(found);
     if (kind !== 'value' && kind !== 'UNAVAILABLE') wrong.push(`GET ${key}: ${found}`);
-    const row = `${owners} owners here: ${kind}`;
+    const row = `${owners} owners reachable: ${kind}`;
     answered.set(row, (answered.get(row) ?? 0) + 1);
   });
   const prefix = keys[0]?.split(':')[0] ?? '';
   report.note(`${prefix} read by ${name}: ${[...answered].map((a) => a.join(' x ')).join(', ')}`);
-  report.none(`the side of ${name} reads ${prefix} or says UNAVAILABLE, never nil`, wrong);
+  report.none(`the ${name}-node side returns ${prefix} keys or UNAVAILABLE, never nil`, wrong);
 }
 
 async function healed(report: Report, ring: RingProcess, keys: readonly string[]): Promise<void> {
@@ -176,7 +178,11 @@ async function healed(report: Report, ring: RingProcess, keys: readonly string[]
   await ring.allUp();
   await ring.hintsDelivered();
   const ms = performance.now() - beganMs;
-  report.check(true, 'after the healing no hint is left', `after ${ms.toFixed(0)} ms`);
+  report.check(
+    true,
+    'all hints are delivered after the partition heals',
+    `after ${ms.toFixed(0)} ms`,
+  );
   for (const { name, client } of ring.nodes) {
     const found = await client.mget([...keys]);
     const lost = keys.filter((key, at) => found[at] !== contentOf(key));
@@ -191,10 +197,10 @@ async function checkSiblings(report: Report, ring: RingProcess): Promise<void> {
     const [, values] = reply as [string, string[]];
     if ([...values].sort().join() !== 'three,two') odd.push(`sibling:${index} is ${values}`);
   }
-  report.none('concurrent DYN.PUTs of both sides are siblings', odd);
+  report.none('concurrent DYN.PUTs on both sides become siblings', odd);
 }
 
-/** Indexes, in preference order. */
+/** Returns the node indexes of the key's owners in preference order. */
 async function ownersOf(node: RingNode, key: string): Promise<number[]> {
   return (await node.ownersOf(key)).map((name) => Number(name.slice(1)) - 1);
 }

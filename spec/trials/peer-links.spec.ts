@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { PeerLinks } from './peer-links.ts';
 
-/** As the first message of a handshake begins; the last byte names the dialler. */
+/** Builds the start of a handshake message. The last byte identifies the connecting node. */
 function helloOf(id: number): Buffer {
   const hello = Buffer.alloc(41);
   hello[40] = id;
@@ -13,9 +13,9 @@ function helloOf(id: number): Buffer {
 const host = '127.0.0.1';
 const idOf = (id: number): string => helloOf(id).toString('hex', 21);
 
-describe('links that are led through a test', () => {
+describe('the peer link proxy', () => {
   const links = new PeerLinks();
-  /** Says back what it hears. */
+  /** An echo server. */
   const server = createServer((socket) => socket.on('error', () => {}).pipe(socket));
   let port = 0;
 
@@ -44,7 +44,7 @@ describe('links that are led through a test', () => {
     return socket;
   }
 
-  it('carry bytes both ways, and the end', async () => {
+  it('forwards bytes in both directions until the connection is closed', async () => {
     const socket = await dial();
     socket.write('ping');
     expect(String(await once(socket, 'data'))).to.equal('ping');
@@ -52,7 +52,7 @@ describe('links that are led through a test', () => {
     await once(socket, 'close');
   });
 
-  it('hold back what is sent during a cut, in its direction alone, and bring it afterwards', async () => {
+  it('buffers bytes in the blocked direction only and delivers them when the link heals', async () => {
     const socket = await dial();
     await links.identify([{ info: async () => idOf(0) }, { info: async () => idOf(1) }]);
     links.set(0, 1, { isCut: true });
@@ -67,7 +67,8 @@ describe('links that are led through a test', () => {
     other.unpipe();
     socket.write('held');
     other.resume();
-    // What goes in the open direction arrives, and by then the other would have, too.
+    // Once data has arrived in the open direction, the blocked data would have had time to arrive
+    // too.
     await once(other, 'data');
     expect(heard).to.equal('');
     links.set(0, 1);
@@ -75,7 +76,7 @@ describe('links that are led through a test', () => {
     expect(heard).to.equal('held');
   });
 
-  it('break when they are told to', async () => {
+  it('resets the selected connections on request', async () => {
     const socket = await dial();
     const closed = new Promise((resolve) => socket.once('close', resolve));
     links.reset((from, to) => from === 1 && to === 0);

@@ -1,11 +1,11 @@
 /**
- * The links between the nodes of a ring, led through this process, where they can be cut, slowed
- * down and broken: a listener for each node, at the address by which its peers know it. Which
- * node dials is read from the first message of the handshake, which carries the dialler's id.
+ * A TCP proxy that can block, delay, throttle and reset the links between nodes. It listens on each
+ * node's announced peer address and identifies the connecting node by the id in the first handshake
+ * message.
  *
- * A cut holds bytes back, as a network does that loses packets for a while: when it is over they
- * arrive. It works in one direction or in both. What a cable that is pulled does to connections
- * that are made meanwhile, only `cables` show (namespaces.ts).
+ * A cut link buffers bytes and delivers them when it heals, as TCP does after temporary packet
+ * loss. A cut can apply to one direction or both. Connection attempts still succeed during a cut;
+ * use the `cables` fixture (namespaces.ts) to drop those too.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -13,7 +13,7 @@ import { nonceBytes } from '../../lib/cluster/transport/handshake.ts';
 import type { RingNode } from '../support/ring-process.ts';
 import { sleep } from './trial.ts';
 
-/** What bytes meet on their way from one node to another. */
+/** Impairments applied to one direction of a link. */
 export interface Condition {
   readonly isCut?: boolean;
   readonly delayMs?: number;
@@ -21,10 +21,10 @@ export interface Condition {
 }
 
 const clear: Condition = {};
-/** Behind the magic and the version of the first message. */
+/** Offset of the node id in the first handshake message, after the magic, version and nonce. */
 const idAt = 5 + nonceBytes;
 const idBytes = 20;
-/** More is not taken from the sender until some has gone. */
+/** The proxy stops reading from the sender while more than this many bytes are buffered. */
 const heldBytesMax = 256 * 1024;
 const lookMs = 5;
 
@@ -50,19 +50,22 @@ export class PeerLinks {
     this.#servers.push(server);
   }
 
-  /** Before conditions are set: a node that lost its disk has a new id. */
+  /**
+   * Fetches the node ids. Call this before setting conditions, because a node that lost its disk
+   * has a new id.
+   */
   async identify(nodes: readonly Pick<RingNode, 'info'>[]): Promise<void> {
     for (const [index, node] of nodes.entries()) {
       this.#indexes.set(await node.info('node_id'), index);
     }
   }
 
-  /** For bytes from the one to the other. */
+  /** Sets the condition for traffic from node `from` to node `to`. */
   set(from: number, to: number, condition: Condition = clear): void {
     this.#conditions.set(`${from}>${to}`, condition);
   }
 
-  /** For bytes in both directions, between any two of different sides. */
+  /** Sets the condition in both directions on every link between the two groups. */
   between(ones: readonly number[], others: readonly number[], condition?: Condition): void {
     for (const one of ones) {
       for (const other of others) {
@@ -72,7 +75,7 @@ export class PeerLinks {
     }
   }
 
-  /** Breaks every connection of which `isMeant` says so. */
+  /** Resets every connection for which `matches` returns true. */
   reset(isMeant: (from: number, to: number) => boolean): void {
     for (const { dialler, to, sockets } of this.#links) {
       if (!isMeant(this.#indexOf(dialler), to)) continue;
@@ -98,7 +101,7 @@ export class PeerLinks {
     void carry(target, dialler, () => this.#conditionOf(to, this.#indexOf(id)));
   }
 
-  /** Asked each time: links exist before the ids of the nodes are known. */
+  /** Resolves a node id on every use, because links are established before the ids are known. */
   #indexOf(id: string): number {
     return this.#indexes.get(id) ?? -1;
   }
@@ -109,13 +112,15 @@ export class PeerLinks {
 }
 
 interface Link {
-  /** Its node id. */
+  /** Id of the node that opened the connection. */
   readonly dialler: string;
   readonly to: number;
   readonly sockets: readonly [Socket, Socket];
 }
 
-/** An error is none of them: `close` follows it. */
+/**
+ * Waits for any of the given events. There is no need to list `error`, because `close` follows it.
+ */
 function firstOf(socket: Socket, events: readonly string[]): Promise<void> {
   return new Promise((resolve) => {
     const heard = (): void => {
@@ -126,7 +131,7 @@ function firstOf(socket: Socket, events: readonly string[]): Promise<void> {
   });
 }
 
-/** Fewer if that is all that comes. */
+/** Reads at least `count` bytes, or fewer if the socket closes first. */
 async function firstBytes(socket: Socket, count: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   while (!socket.readableEnded && !socket.destroyed) {
@@ -139,7 +144,10 @@ async function firstBytes(socket: Socket, count: number): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** All that comes from the one, to the other, and its end as well. */
+/**
+ * Forwards data from one socket to the other under the current condition, then propagates the
+ * close.
+ */
 async function carry(from: Socket, to: Socket, condition: () => Condition): Promise<void> {
   const held: { readonly chunk: Buffer; readonly atMs: number }[] = [];
   let heldBytes = 0;
@@ -170,7 +178,7 @@ async function carry(from: Socket, to: Socket, condition: () => Condition): Prom
   to.destroy();
 }
 
-/** Settles when bytes that were sent then have arrived. */
+/** Waits until a chunk sent at `atMs` is due for delivery under the current condition. */
 async function passage(atMs: number, bytes: number, condition: () => Condition): Promise<void> {
   const { bytesPerSecond } = condition();
   if (bytesPerSecond !== undefined) await sleep((bytes / bytesPerSecond) * 1000);

@@ -1,6 +1,6 @@
 /**
- * A ring with many keys loses one disk: how long the others take to fill a new one, and what their
- * clients feel of it; then how soon a node serves again after a clean stop and after a kill.
+ * Wipes one disk in a ring with many keys and measures the rebuild time and its effect on client
+ * latency. Then measures the startup time after a clean stop and after a kill.
  */
 import { rmSync } from 'node:fs';
 import { OpenLoad } from '../support/open-load.ts';
@@ -19,7 +19,7 @@ const servesMsMax = 5000;
 
 export const refill: Trial = {
   name: 'refill',
-  summary: `a node of three loses its disk, with ${keysCount} keys; restarts with all of them`,
+  summary: `rebuilds one of three nodes with ${keysCount} keys, then times its restarts`,
 
   async run(report: Report, lab: Lab) {
     const ring = await lab.start({ nodes: 3 });
@@ -40,7 +40,7 @@ export const refill: Trial = {
     rmSync(lost.dir, { recursive: true });
     await ring.restart(2);
     const isWhole = async (): Promise<boolean> => Number(await lost.info('records')) >= keysCount;
-    await until('it holds everything again', isWhole, refillTimeoutMs);
+    await until('the node is rebuilt', isWhole, refillTimeoutMs);
     await ring.settled(refillTimeoutMs);
     const wholeAtMs = clock.nowMs;
     await clock.stop();
@@ -51,14 +51,14 @@ export const refill: Trial = {
     const seconds = (wholeAtMs - lostAtMs) / 1000;
     const megabytes = Number(await lost.info('storage_bytes')) / 1e6;
     report.note(
-      `whole after ${seconds.toFixed(0)} s, ${Math.round(keysCount / seconds)} records and ` +
-        `${(megabytes / seconds).toFixed(1)} MB a second; ` +
-        `p99 ${p99(lostAtMs, wholeAtMs)} ms, ${p99(quietAtMs, lostAtMs)} ms before`,
+      `rebuilt in ${seconds.toFixed(0)} s, ${Math.round(keysCount / seconds)} records and ` +
+        `${(megabytes / seconds).toFixed(1)} MB per second; p99 ${p99(lostAtMs, wholeAtMs)} ` +
+        `ms, ${p99(quietAtMs, lostAtMs)} ms before`,
     );
-    report.none(`no SET or GET of ${clock.samples.length} fails`, errorsOf(clock.samples));
+    report.none(`all ${clock.samples.length} SETs and GETs succeed`, errorsOf(clock.samples));
 
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-      // Else what the clean stop has saved would still be true after the kill.
+      // Write first, or the state saved by the clean stop would still be valid after the kill.
       await lost.client.set('before', signal);
       await lost.kill(signal);
       const beganMs = performance.now();
@@ -68,11 +68,11 @@ export const refill: Trial = {
       report.check(
         servesMs <= servesMsMax && (signal === 'SIGKILL' || rebuilding === '0'),
         `serves within ${servesMsMax / 1000} s after ${signal}`,
-        `${inSeconds(servesMs)} s, ${rebuilding} hash trees to rebuild`,
+        `${inSeconds(servesMs)} s, ${rebuilding} Merkle trees to rebuild`,
       );
       const isRebuilt = async (): Promise<boolean> => (await lost.info('trees_rebuilding')) === '0';
-      await until('its hash trees are known', isRebuilt, rebuiltTimeoutMs);
-      report.note(`its hash trees are known after ${inSeconds(performance.now() - beganMs)} s`);
+      await until('the Merkle trees are rebuilt', isRebuilt, rebuiltTimeoutMs);
+      report.note(`Merkle trees ready after ${inSeconds(performance.now() - beganMs)} s`);
     }
   },
 };

@@ -1,7 +1,7 @@
 /**
- * Nodes that die and do not come back, under load: one is replaced, another removed, and one that
- * joins is killed three times in the middle before it succeeds. Nothing is lost, and reads and writes
- * go on.
+ * Tests permanent node failures under load. One dead node is replaced, another is removed, and a
+ * joining node is killed three times during its bootstrap. No write may be lost, and reads and
+ * writes must continue.
  */
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { contentOf, errorsOf, SteadyLoad } from '../support/steady-load.ts';
@@ -15,14 +15,14 @@ const nodesCount = 4;
 const connections = 5;
 const everyMs = 20;
 const kills = 3;
-/** What the client of an owner that dies with its increment is told. */
+/** The only permitted error: the coordinator died while an increment was in flight. */
 const uncertain = 'INCR UNCERTAIN';
 const changeTimeoutMs = 300_000;
 const calmMs = 3000;
 
 export const replace: Trial = {
   name: 'replace',
-  summary: 'of four nodes one is replaced and one removed; a joining one is killed three times',
+  summary: 'replaces one of four nodes, removes another, and kills a joining node three times',
 
   async run(report: Report, lab: Lab) {
     const dead = `n${nodesCount}`;
@@ -51,7 +51,7 @@ export const replace: Trial = {
     const removed = ring.node(2);
     await removed.kill();
     await timed(report, load, `${removed.name} is removed`, async () => {
-      await until('it may be removed', async () => {
+      await until('DYN.RING REMOVE succeeds', async () => {
         await ring.node(0).client.call('DYN.RING', 'REMOVE', removed.name);
         return true;
       });
@@ -66,11 +66,15 @@ export const replace: Trial = {
       for (let count = 1; count <= kills; count += 1) {
         const least = (keysCount * count) / (kills + 2);
         const hasSome = async () => Number(await joining.info('records')) >= least;
-        await until('some records have come', hasSome, changeTimeoutMs);
+        await until('the joining node has received enough records', hasSome, changeTimeoutMs);
         const records = await joining.info('records');
         await joining.kill();
         const pending = await pendingOf(ring, joining);
-        report.check(pending > 0, 'it is killed in the middle', `${records} records have come`);
+        report.check(
+          pending > 0,
+          'the node is killed during its bootstrap',
+          `${records} records received`,
+        );
         await ring.restart(ring.nodes.indexOf(joining));
       }
       return ring.settled(changeTimeoutMs);
@@ -80,8 +84,11 @@ export const replace: Trial = {
     await load.stop();
     const { samples } = load;
     const certain = samples.filter(({ command, error }) => `${command} ${error}` !== uncertain);
-    report.none(`no error but ${uncertain} in ${samples.length} operations`, errorsOf(certain));
-    report.none('no answer is wrong', load.wrong);
+    report.none(
+      `no error other than ${uncertain} in ${samples.length} operations`,
+      errorsOf(certain),
+    );
+    report.none('all replies are correct', load.wrong);
     await ring.hintsDelivered();
     const all = [...keys, ...load.acknowledged];
     report.none(`none of ${all.length} acknowledged writes is lost`, await lostOf(ring, all));

@@ -1,7 +1,7 @@
 /**
- * A ring of three grows to four, to six, and shrinks back to three, while clients go on at a third
- * of what the machine can do: twenty that check every answer, and as many that only look at the
- * time. Nobody may notice but by a little more of that.
+ * Grows a ring from three nodes to four and six, then shrinks it back to three, under a load of one
+ * third of the machine's capacity. Twenty clients verify every reply and twenty more measure
+ * latency. The only permitted effect on clients is slightly higher latency.
  */
 import { median } from '../../bench/table.ts';
 import { OpenLoad } from '../support/open-load.ts';
@@ -15,12 +15,12 @@ const keysCount = 100_000;
 const connections = 20;
 const commands = ['SET', 'GET', 'GET', 'GET', 'DYN.PUT', 'DEL', 'INCR'] as const;
 const probeMs = 5000;
-/** The load, as a share of what the machine can do. */
+/** Request rate as a fraction of the measured capacity. */
 const share = 1 / 3;
 const windowMs = 10_000;
-/** How many windows the ring rests, before the first change and after each. */
+/** Number of baseline windows measured before the first change and after each change. */
 const windows = 3;
-/** What a change leaves behind on the disks ends meanwhile. */
+/** Time allowed for disk activity to die down after a change. */
 const calmMs = 5000;
 const slowerMost = 2;
 const movesMost = 1.05;
@@ -44,7 +44,7 @@ export const resize: Trial = {
       await ring.node(worker % 3).client.set(key, contentOf(key));
     });
     const perSecond = (await capacityOf(ring)) * share;
-    report.note(`${Math.round(perSecond)} operations a second`);
+    report.note(`${Math.round(perSecond)} operations per second`);
     const everyMs = (connections / (perSecond / 2)) * 1000;
     const load = new SteadyLoad(ring.nodes, { connections, everyMs, commands }).start();
     const clock = new OpenLoad(ring.nodes, contentOf, {
@@ -72,11 +72,11 @@ export const resize: Trial = {
       await rest();
     };
     await checkMoves(report, ring.node(0), ['JOIN', 'n4']);
-    await change('a fourth joins', async () => {
+    await change('a fourth node joins', async () => {
       await ring.add();
       await ring.settled(changeTimeoutMs);
     });
-    await change('two more join', async () => {
+    await change('two more nodes join', async () => {
       await ring.add();
       await ring.add();
       await ring.settled(changeTimeoutMs);
@@ -91,8 +91,8 @@ export const resize: Trial = {
     const served = [...load.samples, ...clock.samples].filter(({ command }) => {
       return command === 'SET' || command === 'GET';
     });
-    report.none(`no SET or GET of ${served.length} fails`, errorsOf(served));
-    report.none('no answer is wrong', load.wrong);
+    report.none(`all ${served.length} SETs and GETs succeed`, errorsOf(served));
+    report.none('all replies are correct', load.wrong);
     const others = load.samples.filter(({ command }) => command !== 'SET' && command !== 'GET');
     report.note(`the other ${others.length} operations: ${errorsOf(others).join() || 'no error'}`);
     const written = [...keys, ...load.acknowledged];
@@ -101,15 +101,15 @@ export const resize: Trial = {
       await lostOf(ring, written),
     );
     report.none(
-      `none of ${load.deleted.length} deleted keys is back`,
+      `none of ${load.deleted.length} deleted keys reappears`,
       await foundOf(ring, load.deleted),
     );
     const { transition } = await ring.settled();
-    report.check(transition === 0, 'ring_transition is 0 in the end', transition);
+    report.check(transition === 0, 'ring_transition is 0 at the end', transition);
   },
 };
 
-/** Operations a second that clients get that never wait. */
+/** Measures the throughput, in operations per second, of clients with no think time. */
 async function capacityOf(ring: RingProcess): Promise<number> {
   const options = { name: 'probe', connections: 50, everyMs: 0, commands };
   const load = new SteadyLoad(ring.nodes, options).start();
@@ -128,12 +128,15 @@ async function checkMoves(
   const [moves, least] = [Number(plan[1]), Number(plan[3])];
   report.check(
     moves <= least * movesMost,
-    `${change.join(' ')} moves what it must`,
-    `${moves} of ${least}`,
+    `${change.join(' ')} moves close to the minimum number of partitions`,
+    `${moves}, minimum ${least}`,
   );
 }
 
-/** Half of what they held others own now; what clients add meanwhile counts by its number. */
+/**
+ * Checks that the original nodes use less disk space after handing off half of their data, even
+ * though clients keep adding keys.
+ */
 async function checkSpace(
   report: Report,
   nodes: readonly RingNode[],
@@ -141,13 +144,13 @@ async function checkSpace(
 ): Promise<void> {
   const isSmaller = async (): Promise<boolean> =>
     (await infoOf(nodes, 'storage_bytes')).every((bytes, at) => bytes < (before[at] ?? 0));
-  await until('they are smaller', isSmaller, spaceTimeoutMs).catch(() => {});
+  await until('disk usage has decreased', isSmaller, spaceTimeoutMs).catch(() => {});
   const megabytes = (bytes: readonly number[]): string =>
     bytes.map((one) => (one / 1e6).toFixed(1)).join(', ');
   const now = await infoOf(nodes, 'storage_bytes');
   report.check(
     await isSmaller(),
-    'the old owners take less of the disk',
+    'the original nodes use less disk space',
     `${megabytes(before)} -> ${megabytes(now)} MB`,
   );
 }
@@ -168,9 +171,9 @@ function windowsOf({ fromMs, toMs }: Stretch): Stretch[] {
 }
 
 /**
- * `rests`: one more than there are changes, which lie between them. The nodes share a machine, so
- * that more of them are slower at rest already: a change is held against the slower of the two rings
- * that it lies between.
+ * Compares p99 latency during each change with the `baselines` measured before and after it. The
+ * nodes share one machine, so a larger ring is slower even when stable. Each change is therefore
+ * compared with the slower of its two baselines.
  */
 function reportTimes(
   report: Report,
@@ -182,8 +185,8 @@ function reportTimes(
   const still = rests.map((rest) => median(p99s(rest)));
   const busy = changes.map(p99s);
   const text = (values: readonly number[]): string => values.map((ms) => ms.toFixed(1)).join(' ');
-  report.note(`p99 at rest, before the first change and after each: ${text(still)} ms`);
-  report.note(`p99 of each 10 s while the ring changes: ${busy.map(text).join(' | ')} ms`);
+  report.note(`baseline p99, before the first change and after each: ${text(still)} ms`);
+  report.note(`p99 per 10 s window during the changes: ${busy.map(text).join(' | ')} ms`);
   const factors = busy.flatMap((values, at) => {
     const atRest = Math.max(still[at] ?? 0, still[at + 1] ?? 0);
     return values.map((ms) => ms / atRest);
@@ -191,12 +194,12 @@ function reportTimes(
   const factor = median(factors);
   report.check(
     factor <= slowerMost,
-    `p99 is at most ${slowerMost} times that of the same nodes at rest, in the median`,
+    `the median p99 during changes is at most ${slowerMost} times the baseline`,
     `x ${factor.toFixed(2)}`,
   );
 }
 
-/** Keys that can still be read. */
+/** Returns the given keys that still exist. */
 async function foundOf(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   await times(keys.length, 50, async (index) => {

@@ -1,17 +1,17 @@
 /**
- * Experiments on rings of real processes on this machine. Not part of `npm test`: they take minutes
- * and want the machine for themselves. Exit code 1 if a rule was broken.
+ * Runs long tests on local rings of real processes. They are not part of `npm test`, because they
+ * take minutes and need an otherwise idle machine. Exits with status 1 if a check fails.
  *
- *   npm run trial -- NAME [--minutes n]   prints what it saw, and `kept` or `BROKEN` for each rule;
- *                                         without a name it lists them
- *   npm run months                        the trial of that name
- *   npm run faults -- [FAULT ...]         all faults or these, one after the other, as a table
- *     --minutes n                         how long each lasts
- *     --list                              names them all
- *     --pairs k --seed s                  k runs of two faults at once instead, drawn from the seed
- *     --report                            writes bench/results/faults.md and a timeline of each run
- *     --build NAME                        against a deliberately broken build (broken-builds.ts)
- *     --as-one-redis TROUBLE              the trial `as-one-redis-TROUBLE` instead
+ *   npm run trial -- NAME [--minutes n]   run a trial and print `kept` or `BROKEN` for each check;
+ *                                         without a name, list the trials
+ *   npm run months                        run the `months` soak test
+ *   npm run faults -- [FAULT ...]         run the given faults (default: all) and print a table
+ *     --minutes n                         duration of each fault
+ *     --list                              list the faults
+ *     --pairs k --seed s                  run k random pairs of simultaneous faults
+ *     --report                            write bench/results/faults.md and a timeline per run
+ *     --build NAME                        test a deliberately broken build (broken-builds.ts)
+ *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
 import { parseOptions, refuse } from '../support/script-options.ts';
 import { asOneRedisTrials } from './as-one-redis.ts';
@@ -39,7 +39,7 @@ const trials: readonly Trial[] = [
   ...[months, ...levelTrials, ...jobTrials, ...asOneRedisTrials],
   ...[...largeHashTrials, ...leaderboardTrials],
 ];
-/** Names of trials that others have taken in. */
+/** Maps former trial names to the trials that replaced them. */
 const aliases: Readonly<Record<string, string>> = {
   counters: 'as-one-redis-healthy',
   pairs: 'as-one-redis-clocks',
@@ -68,7 +68,7 @@ process.exit((await isKept()) ? 0 : 1);
 
 function above0(option: 'minutes' | 'rate' | 'pairs'): number | undefined {
   const text = values[option];
-  if (text !== undefined && !(Number(text) > 0)) refuse(`--${option} takes a number above 0`);
+  if (text !== undefined && !(Number(text) > 0)) refuse(`--${option} must be a positive number`);
   return text === undefined ? undefined : Number(text);
 }
 
@@ -99,10 +99,14 @@ async function runTrial({ name, summary, equipment, run }: Trial): Promise<boole
   try {
     await run(report, lab, options);
   } catch (error) {
-    report.check(false, 'the trial runs to its end', error instanceof Error ? error.stack : error);
+    report.check(
+      false,
+      'the trial runs to completion',
+      error instanceof Error ? error.stack : error,
+    );
   }
   await lab.close();
   const seconds = ((performance.now() - beganMs) / 1000).toFixed(0);
-  console.log(`${name}: ${report.violations} rules broken, ${seconds} s`);
+  console.log(`${name}: ${report.violations} checks failed, ${seconds} s`);
   return report.violations === 0;
 }

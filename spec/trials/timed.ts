@@ -1,4 +1,4 @@
-/** One change of the ring under load: how long it took, and what clients saw of it. */
+/** Runs one ring change under load and reports its duration and its effect on clients. */
 import type { RingStatus } from '../support/ring-process.ts';
 import { errorsOf, type SteadyLoad, slowest } from '../support/steady-load.ts';
 import type { Report } from './trial.ts';
@@ -14,8 +14,9 @@ export async function timed(
   const samples = load.samples.filter(({ atMs, ms }) => atMs + ms >= fromMs);
   const owned = members.map(({ name, partitions, first }) => `${name} ${partitions}/${first}`);
   report.note(
-    `${what}: layout ${version} at rest after ${((load.nowMs - fromMs) / 1000).toFixed(1)} s; ` +
-      `${samples.length} operations, slowest ${slowest(samples).toFixed(0)} ms, ` +
-      `errors: ${errorsOf(samples).join() || 0}; partitions/first: ${owned.join(', ')}`,
+    `${what}: layout ${version} stable after ` +
+      `${((load.nowMs - fromMs) / 1000).toFixed(1)} s; ${samples.length} operations, ` +
+      `slowest ${slowest(samples).toFixed(0)} ms, errors: ` +
+      `${errorsOf(samples).join() || 0}; partitions/first: ${owned.join(', ')}`,
   );
 }

@@ -1,26 +1,26 @@
 import type { Equipment, Lab } from './lab.ts';
 
-/** A long experiment on rings of real processes: what it notes and what it checks. */
+/** A long-running test on a ring of real processes. */
 export interface Trial {
   readonly name: string;
   readonly summary: string;
   readonly equipment?: readonly Equipment[];
-  /** Throws where it cannot even be tried. */
+  /** Records its results in `report`. Throws only if the trial cannot be carried out. */
   run(report: Report, lab: Lab, wish: Wish): Promise<void>;
 }
 
-/** What the command line may say of it. */
+/** Command-line options of a trial. */
 export interface Wish {
-  /** As long as the trial thinks right, if undefined. */
+  /** Duration, or undefined for the trial's default. */
   readonly minutes: number | undefined;
-  /** Requests a second, for a machine that takes fewer than the trial thinks right. */
+  /** Requests per second, for machines that cannot sustain the trial's default rate. */
   readonly rate: number | undefined;
   readonly seed: number;
-  /** Whether its table goes to bench/results. */
+  /** True if the results table should be written to bench/results. */
   readonly isReported: boolean;
 }
 
-/** Prints as it goes; a rule that was broken makes the exit code 1. */
+/** Prints results as they arrive and counts failed checks, which cause exit status 1. */
 export class Report {
   #violations = 0;
 
@@ -32,13 +32,13 @@ export class Report {
     console.log(`        ${text}`);
   }
 
-  /** `found` is shown either way. */
+  /** Records a check. `found` is printed whether it passes or fails. */
   check(isKept: boolean, rule: string, found: unknown = ''): void {
     if (!isKept) this.#violations += 1;
     console.log(`${isKept ? 'kept    ' : 'BROKEN  '}${rule}${found === '' ? '' : `: ${found}`}`);
   }
 
-  /** Nothing was found that breaks the rule; else the first few are shown. */
+  /** Records a check that passes if `found` is empty. Otherwise prints the first few violations. */
   none(rule: string, found: readonly string[]): void {
     this.check(found.length === 0, rule, found.length === 0 ? 'none' : summaryOf(found));
   }
@@ -57,11 +57,13 @@ export function sleep(ms: number): Promise<void> {
 
 export function pick<T>(items: readonly T[]): T {
   const item = items[Math.floor(Math.random() * items.length)];
-  if (item === undefined) throw new Error('there is nothing to pick from');
+  if (item === undefined) throw new Error('cannot pick from an empty list');
   return item;
 }
 
-/** Runs `work` so many times, a few at a time, in order of their numbers. */
+/**
+ * Calls `work` for each index from 0 to `count - 1`, with at most `concurrency` calls in flight.
+ */
 export async function times(
   count: number,
   together: number,

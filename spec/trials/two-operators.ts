@@ -1,6 +1,6 @@
 /**
- * Two operators want different changes on two nodes at the same moment. A version of the layout is
- * agreed once, so one of them wins everywhere, and the other is told so.
+ * Submits two different ring changes to two nodes at the same time. Each layout version is chosen
+ * by consensus, so one change must win on every node and the other must be rejected.
  */
 import type { RingNode, RingProcess, RingStatus } from '../support/ring-process.ts';
 import type { Lab } from './lab.ts';
@@ -20,7 +20,7 @@ interface Wish {
 
 export const twoOperators: Trial = {
   name: 'two-operators',
-  summary: `two different DYN.RING WEIGHT on two nodes at the same moment, ${rounds} times`,
+  summary: `concurrent DYN.RING WEIGHT commands on two nodes, ${rounds} times`,
 
   async run(report: Report, lab: Lab) {
     const ring = await lab.start({ nodes: nodesCount });
@@ -39,17 +39,17 @@ export const twoOperators: Trial = {
       odd.push(...judged(before, after, wishes, said).map((text) => `round ${round}: ${text}`));
       odd.push(...(await disagreements(ring, keys)).map((text) => `round ${round}: ${text}`));
       const shown = wishes.map(({ at, of, weight }, i) => `${at.name}: ${of}=${weight} ${said[i]}`);
-      report.note(`round ${round}: ${shown.join(' | ')}; at rest after ${ms.toFixed(0)} ms`);
+      report.note(`round ${round}: ${shown.join(' | ')}; stable after ${ms.toFixed(0)} ms`);
     }
-    report.note(`answers: ${[...answers].map(([text, count]) => `${text} x ${count}`).join(', ')}`);
-    report.none('each time one change wins everywhere, and the other is refused', odd);
+    report.note(`replies: ${[...answers].map(([text, count]) => `${text} x ${count}`).join(', ')}`);
+    report.none('in each round, one change wins on every node and the other is rejected', odd);
     const found = await Promise.all(ring.nodes.map(({ client }) => client.mget(keys)));
     const lost = found.flat().filter((value, at) => value !== keys[at % keysCount]);
     report.none(`every node reads all ${keysCount} keys`, lost.map(String));
   },
 };
 
-/** Each of another member, on another node, and to a weight that it has not. */
+/** Picks new weights for two different members, to be submitted to two different nodes. */
 function wishesFor(ring: RingProcess, { members }: RingStatus): Wish[] {
   const [first, second] = [...ring.nodes].sort(() => Math.random() - 0.5);
   const [one, other] = [...members].sort(() => Math.random() - 0.5);
@@ -84,14 +84,15 @@ function judged(
   for (const [at, { of, weight }] of wishes.entries()) {
     const answer = said[at] ?? '';
     const found = after.members.find(({ name }) => name === of)?.weight;
-    if (answer === 'OK' && found !== weight) odd.push(`${of} has not the weight that was agreed`);
-    if (answer === inProgress && found === weight) odd.push(`${of} has the weight refused`);
+    if (answer === 'OK' && found !== weight)
+      odd.push(`${of} does not have the acknowledged weight`);
+    if (answer === inProgress && found === weight) odd.push(`${of} has the rejected weight`);
     if (answer !== 'OK' && answer !== inProgress) odd.push(answer);
   }
   return odd;
 }
 
-/** Keys whose owners the nodes don't name alike. */
+/** Describes each key for which the nodes report different owners. */
 async function disagreements(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
   const tables = await Promise.all(
     ring.nodes.map((node) => Promise.all(keys.map(async (key) => `${await node.ownersOf(key)}`))),

@@ -1,6 +1,6 @@
 /**
- * What a node costs and holds, noted again and again: whatever a ring has lived through, none of it
- * may go on growing while the data stay the same.
+ * Samples the resource usage of nodes. None of these metrics may keep growing while the size of the
+ * data set is constant.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import type { RingNode } from '../support/ring-process.ts';
 import type { Report } from './trial.ts';
 
 interface Measure {
-  /** A difference that chance makes: garbage not yet collected, tables not yet compacted. */
+  /** Allowance for noise, such as uncollected garbage or uncompacted tables. */
   readonly slack: number;
   of(node: RingNode): number | Promise<number>;
 }
@@ -31,10 +31,13 @@ const measures = {
 type Title = keyof typeof measures;
 const titles = Object.keys(measures) as readonly Title[];
 
-/** How much more than before is still called the same. */
+/** Largest growth factor that still counts as stable. */
 const shareMost = 1.25;
 
-/** The key whose version vector is measured: written through every node all the time, if at all. */
+/**
+ * The key whose version vector size is measured. Trials that use it write it continuously through
+ * every node.
+ */
 export const busyKey = 'busy';
 
 export type Vitals = Readonly<Record<Title, number>>;
@@ -43,7 +46,7 @@ function vitalsBy(of: (title: Title) => number): Vitals {
   return Object.fromEntries(titles.map((title) => [title, of(title)])) as Vitals;
 }
 
-/** The most that any of the nodes has. */
+/** Returns the maximum of each metric across the nodes. */
 export async function vitalsOf(nodes: readonly RingNode[]): Promise<Vitals> {
   const found = new Map<Title, number>();
   for (const title of titles) {
@@ -53,7 +56,7 @@ export async function vitalsOf(nodes: readonly RingNode[]): Promise<Vitals> {
   return vitalsBy((title) => found.get(title) ?? 0);
 }
 
-/** The median of each measure, so that a compaction under way makes no difference. */
+/** Returns the median of each metric, which filters out spikes caused by compaction. */
 export function medianOf(rows: readonly Vitals[]): Vitals {
   return vitalsBy((title) => {
     const values = rows.map((row) => row[title]).sort((a, b) => a - b);
@@ -61,7 +64,7 @@ export function medianOf(rows: readonly Vitals[]): Vitals {
   });
 }
 
-/** In Markdown, a moment a line. */
+/** Header of a Markdown table with one row per sample. */
 export const vitalsHead = `${cells(['', ...titles])}\n${cells(['', ...titles].map(() => '---'))}`;
 
 export function lineOf(moment: string, row: Vitals): string {
@@ -77,11 +80,14 @@ export function checkLevel(report: Report, before: Vitals, after: Vitals): void 
     const [from, to] = [before[title], after[title]];
     const found = `${from.toFixed(0)} -> ${to.toFixed(0)}`;
     const most = from * shareMost + measures[title].slack;
-    report.check(to <= most, `${title}: a level and not a slope`, found);
+    report.check(to <= most, `${title} is stable`, found);
   }
 }
 
-/** Without the room that is kept for bad times. */
+/**
+ * Sums the sizes of files whose names contain `kind`, excluding the ballast file that reserves disk
+ * space.
+ */
 function bytesIn(directory: string, kind = ''): number {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
   const wanted = names.filter((name) => name.includes(kind) && name !== 'ballast');
@@ -96,7 +102,7 @@ async function actorsOf({ client }: RingNode): Promise<number> {
   return ((await client.call('DYN.CONTEXT', 'DESCRIBE', String(context))) as unknown[]).length;
 }
 
-/** Its own in MB, without the files that it has mapped. */
+/** Returns the anonymous resident memory of a process in MB, which excludes mapped files. */
 export function memoryOf(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(status)?.[1]) / 1000;

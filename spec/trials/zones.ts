@@ -1,6 +1,6 @@
 /**
- * Three zones with two nodes each, weights 1 and 2, founded at once: each partition has a replica in
- * every zone, and each node its share within one partition.
+ * Bootstraps a ring of three zones with two nodes each, weighted 1 and 2. Every partition must have
+ * a replica in each zone, and every node must own its weighted share to within one partition.
  */
 import { slotCount, slotOf } from '../../lib/model/ring/slots.ts';
 import type { Lab } from './lab.ts';
@@ -25,7 +25,7 @@ export const zones: Trial = {
       own: (index) => ['--zone', zoneOf(index), '--weight', String(weightOf(index))],
     });
     const { version, members } = await ring.settled();
-    report.check(version === 1, 'founded at once', `layout ${version}`);
+    report.check(version === 1, 'all nodes are in the initial layout', `layout ${version}`);
     const whole = members.reduce((sum, { weight }) => sum + weight, 0);
     const odd: string[] = [];
     for (const { name, zone, weight, partitions: owned, first } of members) {
@@ -36,9 +36,10 @@ export const zones: Trial = {
           `first for ${first} (${firstShare.toFixed(1)})`,
       );
       if (Math.abs(owned - share) >= 1) odd.push(`${name} has ${owned}, not ${share.toFixed(1)}`);
-      if (Math.abs(first - firstShare) >= 1) odd.push(`${name} is first for ${first}`);
+      if (Math.abs(first - firstShare) >= 1)
+        odd.push(`${name} is the preferred coordinator of ${first} partitions`);
     }
-    report.none('each node has its share within one partition, of first places too', odd);
+    report.none('each node owns and coordinates its weighted share, to within one partition', odd);
 
     const zoneAt = new Map(members.map(({ name, zone }) => [name, zone]));
     const narrow: string[] = [];
@@ -46,14 +47,14 @@ export const zones: Trial = {
       const owners = await ring.node(0).ownersOf(key);
       const found = new Set(owners.map((name) => zoneAt.get(name)));
       if (owners.length !== replicas || found.size !== zoneNames.length) {
-        narrow.push(`partition ${partition} lies in ${owners} in ${[...found]}`);
+        narrow.push(`partition ${partition} has owners ${owners} in zones ${[...found]}`);
       }
     }
     report.none(`each of ${partitions} partitions has a replica in every zone`, narrow);
   },
 };
 
-/** A key of each partition. */
+/** Returns one key for each partition. */
 function keyOfEach(): ReadonlyMap<number, string> {
   const found = new Map<number, string>();
   for (let count = 0; found.size < partitions; count += 1) {

@@ -33,7 +33,7 @@ describe('an ACL file', () => {
   });
   after(() => server.remove());
 
-  /** Also saves and reloads it, so that every test covers the round trip. */
+  /** Loads an ACL file, then saves and reloads it so that every test covers the round trip. */
   async function load(content: string | Buffer): Promise<void> {
     writeFileSync(path, content);
     await check(server.port, ['ACL LOAD', 'OK'], ['ACL SAVE', 'OK'], ['ACL LOAD', 'OK']);

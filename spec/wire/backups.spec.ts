@@ -1,4 +1,4 @@
-/** Commands that ask for a dump write one, and destroy no other file. */
+/** Tests that the save commands write a dump and never overwrite unrelated files. */
 import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -66,7 +66,7 @@ describe('backups', () => {
     expect(String(await run('SAVE'))).to.match(/clean-stop is reserved/);
   });
 
-  it('keep their time after a crash', async () => {
+  it('preserve LASTSAVE across a crash', async () => {
     await run('SAVE');
     const savedAt = Number(await run('LASTSAVE'));
     await until('the next second', async () => Date.now() >= (savedAt + 1) * 1000);

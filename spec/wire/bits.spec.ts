@@ -1,4 +1,4 @@
-/** BITOP and BITFIELD. */
+/** Compares BITOP and BITFIELD with redis-server. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { line } from './random-dialogue.ts';
@@ -92,7 +92,10 @@ const offset = fc.oneof(
   fc.nat(80).map(String),
   fc.nat(9).map((at) => `#${at}`),
 );
-/** Redis 7.0 takes the lowest integers for high ones: `SAT` makes 127 of them in an i8. */
+/**
+ * Avoids the lowest 64-bit integers, which Redis 7.0 treats as overflowing upwards: `SAT` turns
+ * them into 127 in an i8.
+ */
 const value = fc.oneof(
   fc.integer({ min: -300, max: 70_000 }).map(String),
   fc.constantFrom('9223372036854775807', '-9000000000000000000', '4294967296'),

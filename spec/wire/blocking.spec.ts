@@ -1,4 +1,4 @@
-/** Clients that wait for keys: as redis-server does, and through every node of a ring. */
+/** Tests blocking commands against redis-server, on a single node and across a ring. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -6,14 +6,16 @@ import { until, useRing } from '../support/ring-process.ts';
 
 const { raw } = String;
 
-/** In an object, because a promise that a function answers would be waited for. */
+/**
+ * Wraps the pending reply in an object, because an async function would await a returned promise.
+ */
 interface Begun {
   readonly answer: Promise<unknown>;
 }
 
-compareWithRedis('Commands that wait', {
+compareWithRedis('Blocking commands', {
   scenarios: {
-    'which find something, or not in time': raw`
+    'return available elements or time out': raw`
       RPUSH b 1 2 3 4 5 6
       BLPOP a b 1
       BRPOP a b 1
@@ -35,7 +37,7 @@ compareWithRedis('Commands that wait', {
       XADD s 1-1 f v
       XREAD BLOCK 10 STREAMS s 0
       XREAD BLOCK 10 STREAMS s 1-1`,
-    'whose arguments are wrong': raw`
+    'reject invalid arguments': raw`
       SET s v
       BLPOP a
       BLPOP a x
@@ -60,7 +62,7 @@ compareWithRedis('Commands that wait', {
       BZPOPMIN s 1
       BZMPOP 1 1 a LEFT
       BRPOPLPUSH a b -1`,
-    'which never wait inside MULTI': raw`
+    'do not block inside MULTI': raw`
       MULTI
       BLPOP a 0
       BRPOPLPUSH a b 0
@@ -73,11 +75,11 @@ compareWithRedis('Commands that wait', {
   },
 });
 
-describe('clients that wait over a ring', () => {
+describe('blocked clients in a ring', () => {
   const ring = useRing({ nodes: 3 });
   const waiting: Redis[] = [];
 
-  /** A client of its own that has begun to wait. */
+  /** Runs a command on a new connection and waits until the client is blocked. */
   async function waits(at: number, run: (client: Redis) => Promise<unknown>): Promise<Begun> {
     const node = ring().node(at % 3);
     const blocked = async (): Promise<number> =>
@@ -86,7 +88,7 @@ describe('clients that wait over a ring', () => {
     const client = node.connect();
     waiting.push(client);
     const answer = run(client);
-    await until('the client waits', async () => (await blocked()) > before);
+    await until('the client is blocked', async () => (await blocked()) > before);
     return { answer };
   }
 
@@ -94,7 +96,7 @@ describe('clients that wait over a ring', () => {
     for (const client of waiting.splice(0)) client.disconnect();
   });
 
-  it('get one item each, those first who came first, whatever node they are at', async () => {
+  it('receive one element each, in the order they blocked, across all nodes', async () => {
     const answers: Promise<unknown>[] = [];
     for (let at = 0; at < 6; at += 1) {
       const { answer } = await waits(at, (client) => client.blpop('queue', 30));
@@ -109,7 +111,7 @@ describe('clients that wait over a ring', () => {
     expect(await ring().node(0).client.exists('queue')).to.equal(0);
   });
 
-  it('get an entry in each of their groups, whatever node they are at', async () => {
+  it('receive a new stream entry in every consumer group, across all nodes', async () => {
     const groups = ['a', 'b', 'c', 'd'];
     const { client } = ring().node(0);
     for (const group of groups) await client.xgroup('CREATE', 'news', group, '$', 'MKSTREAM');
@@ -126,11 +128,11 @@ describe('clients that wait over a ring', () => {
     }
   });
 
-  it('go on waiting at the next owner when the first one dies', async () => {
+  it('are served by the new coordinator after the old one is killed', async () => {
     const [first] = await ring().node(0).ownersOf('left');
     const at = [0, 1, 2].find((index) => ring().node(index).name !== first) ?? 0;
     const { answer } = await waits(at, (client) => client.brpop('left', 60));
-    // Its last try has been answered before this is.
+    // When this LLEN returns, the blocked client's last pop attempt has completed.
     await ring().node(at).client.llen('left');
     const dying = [0, 1, 2].find((index) => ring().node(index).name === first) ?? 0;
     await ring().node(dying).kill();
@@ -140,28 +142,32 @@ describe('clients that wait over a ring', () => {
   });
 });
 
-describe('a client that waits at a node alone', () => {
+describe('a blocked client on a single node', () => {
   const ring = useRing({ nodes: 1 });
 
-  it('is told that an item cannot go where it was to be moved, and leaves it', async () => {
+  it('gets WRONGTYPE from BLMOVE for a non-list destination, leaving the source intact', async () => {
     const node = ring().node(0);
     const { client } = node;
     const waiting = node.connect();
     await client.set('target', 'text');
     const answer = waiting.blmove('source', 'target', 'LEFT', 'LEFT', 0).catch(String);
-    await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+    await until('the client is blocked', async () =>
+      /blocked_clients:1/.test(await client.info('clients')),
+    );
     await client.rpush('source', 'item');
     expect(await answer).to.contain('WRONGTYPE');
     expect(await client.lrange('source', 0, -1)).to.deep.equal(['item']);
     waiting.disconnect();
   });
 
-  it('waits on to move an item while its source holds something else', async () => {
+  it('stays blocked in BLMOVE while the source holds another type', async () => {
     const node = ring().node(0);
     const { client } = node;
     const waiting = node.connect();
     const answer = waiting.blmove('from', 'to', 'LEFT', 'LEFT', 0).catch(String);
-    await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+    await until('the client is blocked', async () =>
+      /blocked_clients:1/.test(await client.info('clients')),
+    );
     await client.zadd('from', 1, 'member');
     await client.del('from');
     await client.rpush('from', 'item');
@@ -169,12 +175,12 @@ describe('a client that waits at a node alone', () => {
     waiting.disconnect();
   });
 
-  it('is served though others wait longer for another type', async () => {
+  it('is served even if an earlier client is waiting for another type on the same key', async () => {
     const node = ring().node(0);
     const { client } = node;
     const clients = [node.connect(), node.connect()] as const;
     const blocked = (count: number): Promise<unknown> =>
-      until(`${count} wait`, async () =>
+      until(`${count} clients are blocked`, async () =>
         (await client.info('clients')).includes(`blocked_clients:${count}`),
       );
     const member = clients[0].bzpopmin('either', 60);
@@ -188,7 +194,7 @@ describe('a client that waits at a node alone', () => {
     for (const one of clients) one.disconnect();
   });
 
-  it('gets an item of one key while another holds something else', async () => {
+  it('is served from its second key while its first key holds another type', async () => {
     const node = ring().node(0);
     const { client } = node;
     const waiting = node.connect();
@@ -203,7 +209,9 @@ describe('a client that waits at a node alone', () => {
       await client.del('first', 'second');
       const [name = '', ...args] = request.split(' ');
       const answer = waiting.call(name, ...args);
-      await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+      await until('the client is blocked', async () =>
+        /blocked_clients:1/.test(await client.info('clients')),
+      );
       await client.set('first', 'text');
       if (name.startsWith('BL')) await client.rpush('second', 'it');
       else if (name.startsWith('BZ')) await client.zadd('second', 1, 'it');
@@ -213,7 +221,7 @@ describe('a client that waits at a node alone', () => {
     waiting.disconnect();
   });
 
-  it('gets a member that was the last one of the key before', async () => {
+  it('receives a member that is added again after the sorted set was emptied', async () => {
     const node = ring().node(0);
     const { client } = node;
     const waiting = node.connect();
@@ -221,7 +229,9 @@ describe('a client that waits at a node alone', () => {
       await client.zadd('board', 1, 'member');
       await client.zpopmin('board');
       const answer = waiting.bzpopmin('board', 5);
-      await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+      await until('the client is blocked', async () =>
+        /blocked_clients:1/.test(await client.info('clients')),
+      );
       await client.zadd('board', 1, 'member');
       expect(await answer).to.deep.equal(['board', 'member', '1']);
     }

@@ -1,4 +1,4 @@
-/** BullMQ as applications use it: its scripts, lists, sorted sets, and the stream of its events. */
+/** Runs BullMQ end to end, exercising its scripts, lists, sorted sets and event stream. */
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { expect } from 'chai';
 import { useServer } from '../support/server-process.ts';
@@ -6,7 +6,7 @@ import { useServer } from '../support/server-process.ts';
 describe('BullMQ', () => {
   const server = useServer();
 
-  it('runs jobs, also delayed and repeated ones, and tells who waits for them', async () => {
+  it('runs immediate, delayed and retried jobs and reports their completion', async () => {
     const connection = { host: '127.0.0.1', port: server().port, maxRetriesPerRequest: null };
     const queue = new Queue('jobs', { connection });
     const events = new QueueEvents('jobs', { connection });

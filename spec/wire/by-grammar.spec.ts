@@ -1,17 +1,25 @@
-/** Every command on data, with all options that its grammar has, beside redis-server. */
+/**
+ * Fuzzes the data commands with requests generated from their syntax and compares the replies with
+ * redis-server.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { describeWith, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
 import { allThatIsThere, grammarDialogue, oneOfEachType } from './by-grammar.ts';
 
-/** What stands before each request: a client sends it, or a script of RESP2 or RESP3 calls it. */
+/**
+ * Request prefixes: each command is sent directly, or called from a script using RESP2 or RESP3.
+ */
 const callers = [
   '',
   'EVAL "return redis.pcall(unpack(ARGV))" 0 ',
   'EVAL "redis.setresp(3) return redis.pcall(unpack(ARGV))" 0 ',
 ];
-/** These check their arguments before the key is read; Redis answers for the key first. */
+/**
+ * These commands validate their arguments before reading the key, whereas Redis checks the key
+ * first.
+ */
 const readsArgumentsFirst = /^(EVAL ".*" 0 )?(GETEX|BITCOUNT|BITPOS|XGROUP) /;
 const ofTheKey = / -> (\$-1|_|:0|:-1|-WRONGTYPE .*|-ERR The XGROUP .*)\\r\\n$/;
 
@@ -19,11 +27,11 @@ function isMeant(theirs: string, ours: string): boolean {
   return readsArgumentsFirst.test(ours) && ofTheKey.test(theirs) && / -> -ERR /.test(ours);
 }
 
-describeWith('redis-server', 'Requests out of the grammar', () => {
+describeWith('redis-server', 'Requests generated from the command syntax', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('are answered as by redis-server, and leave the same', async () => {
+  it('produce the same replies and final data as on redis-server', async () => {
     const protocol = fc.constantFrom<Protocol>(2, 3);
     const caller = fc.constantFrom(...callers);
     await fc.assert(

@@ -1,7 +1,7 @@
 /**
- * Random requests out of the grammar of each command on data (`syntax` in its row): options in any
- * order and number, words in any case, an argument too many or too few, numbers at their limits,
- * keys of every type. Left out is what has a generator of its own, what waits and what is random.
+ * Generates random requests from the `syntax` of each data command: options in any order, mixed
+ * case, missing or extra arguments, boundary values and keys of every type. Blocking commands,
+ * nondeterministic commands and commands with their own generator are excluded.
  */
 import fc from 'fast-check';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
@@ -9,7 +9,7 @@ import { parseSyntax, type SyntaxArgument } from '../../lib/commands/server/synt
 
 const { raw } = String;
 
-/** A key of each type; `x` and `y` are free. */
+/** Setup script that creates a key of each type. The keys `x` and `y` are left unset. */
 export const oneOfEachType = raw`
   SET s "Hello World"
   SET n 10
@@ -25,7 +25,7 @@ export const oneOfEachType = raw`
   PFADD p a b`;
 
 const anyKey = fc.constantFrom(...'snhluvzgtpxy');
-/** By the group of a command. */
+/** The one-letter keys of the matching type for each command group. */
 const keysOfType: { readonly [group: string]: string } = {
   string: 'sn',
   bitmap: 'sn',
@@ -49,7 +49,7 @@ const text = fc.constantFrom('a', 'b', 'c', 'd', '1', '""', raw`"\x00\xff"`);
 const bound = fc.constantFrom('0', '-1', '1', '(1', '-inf', '+inf', '-', '+', '[a', '(b', 'x');
 const id = fc.constantFrom('1-1', '2-0', '2', '3-1', '0', '-', '+', '(1-1', '>', 'x');
 
-/** What stands for an argument, by its name; the first that fits. */
+/** Value generators by argument name. The first matching pattern is used. */
 const placeholders: readonly (readonly [name: RegExp, values: fc.Arbitrary<string>])[] = [
   [/^(seconds|milliseconds)$/, fc.constantFrom('100000000', '200000000', '0', '-1', 'x')],
   [/^unix-time/, fc.constantFrom('33177117420', '1', '0', '-1', 'x', '9223372036854775807')],
@@ -73,7 +73,7 @@ const placeholders: readonly (readonly [name: RegExp, values: fc.Arbitrary<strin
 type Words = fc.Arbitrary<readonly string[]>;
 
 interface Form {
-  /** How often each argument stands that may be repeated. */
+  /** Number of times each repeatable argument appears. */
   readonly repeats: number;
   readonly key: fc.Arbitrary<string>;
 }
@@ -107,7 +107,7 @@ function word(token: string): fc.Arbitrary<string> {
   return fc.constantFrom(token, token, token.toLowerCase());
 }
 
-/** Optional arguments that stand together are drawn in any order. */
+/** Generates an argument list in which adjacent optional arguments appear in random order. */
 function sequence(parts: readonly SyntaxArgument[], form: Form): Words {
   const groups: SyntaxArgument[][] = [];
   for (const part of parts) {
@@ -125,7 +125,7 @@ function sequence(parts: readonly SyntaxArgument[], form: Form): Words {
   return fc.tuple(...words).map((found) => found.flat());
 }
 
-/** Mostly as it is, else with one argument too many, too few, or twice. */
+/** Sometimes drops, duplicates or appends one argument. */
 function perhapsWrong(words: Words): Words {
   const change = fc.constantFrom('none', 'none', 'none', 'none', 'drop', 'double', 'add');
   return fc.tuple(words, change, fc.nat(9), text).map(([all, how, at, more]) => {
@@ -138,9 +138,12 @@ function perhapsWrong(words: Words): Words {
 
 const groups = 'string bitmap hash set list sorted-set stream geo'.split(' ');
 const also = 'exists type touch del unlink persist rename renamenx copy move'.split(' ');
-/** Random, or shown by a clock; SETBIT and SETRANGE would make strings of any length. */
+/**
+ * Commands with random or time-dependent replies, plus SETBIT and SETRANGE, which could create huge
+ * strings.
+ */
 const leftOut = /^(.*rand.*|spop|xinfo|xpending|xautoclaim|xclaim|.*scan|lcs|setbit|setrange)$/;
-/** Sets and hashes have no order of their own. */
+/** Commands whose reply order is unspecified. */
 const unordered = /^(smembers|sunion|sinter|sdiff|hgetall|hkeys|hvals)$/;
 
 const rows = commandTable
@@ -162,17 +165,17 @@ const request = fc
     const start = `${unordered.test(name) ? '@' : ''}${name.toUpperCase()}`;
     return words.map((found) => [start, ...found].join(' '));
   })
-  // Ids that a clock makes differ.
+  // Auto-generated stream IDs depend on the clock, so they differ between servers.
   .filter((line) => !/^XADD.* \*( |$)/.test(line));
 
-/** For a server that has one key of each type. */
+/** Random command sequences to run after `createKeysScript`. */
 export const grammarDialogue: fc.Arbitrary<string[]> = fc.array(request, {
   minLength: 10,
   maxLength: 40,
   size: 'max',
 });
 
-/** What all of it has come to. */
+/** A script that reads every key, for comparing the final state. */
 export const allThatIsThere = [...'snhluvzgtpxy']
   .flatMap((name) => [
     ...[`TYPE ${name}`, `GET ${name}`, `@HGETALL ${name}`, `LRANGE ${name} 0 -1`],

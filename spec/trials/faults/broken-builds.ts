@@ -1,6 +1,6 @@
 /**
- * Deliberately broken builds: what the suite must not let pass. Each is compiled from a copy of
- * lib/ with a few places changed.
+ * Deliberately broken builds that the fault suite must detect. Each is compiled from a copy of lib/
+ * with a few edits.
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ export const brokenBuilds: readonly Mutant[] = [
   },
   {
     name: 'hints-dropped',
-    why: 'a node drops what it kept for another one as soon as that is back',
+    why: 'hints are dropped instead of delivered when their target returns',
     edits: [
       {
         file: 'lib/replication/handoff/handoff.ts',
@@ -37,7 +37,7 @@ export const brokenBuilds: readonly Mutant[] = [
   },
   {
     name: 'siblings-by-wall-clock',
-    why: 'of concurrent values the latest is kept, and the others go',
+    why: 'concurrent values are resolved by last-write-wins instead of kept as siblings',
     edits: [
       {
         file: 'lib/model/causal/record.ts',
@@ -50,7 +50,7 @@ export const brokenBuilds: readonly Mutant[] = [
   },
   {
     name: 'tombstones-by-age',
-    why: 'each node forgets a delete after five seconds, whatever node is away',
+    why: 'tombstones are purged after five seconds, even while a node is down',
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
@@ -83,7 +83,7 @@ export const brokenBuilds: readonly Mutant[] = [
 ];
 
 export interface BrokenBuild {
-  /** The program, as `dist/main.js`. */
+  /** Path of the build's `dist/main.js`. */
   readonly entry: string;
   remove(): Promise<void>;
 }

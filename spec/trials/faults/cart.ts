@@ -1,8 +1,8 @@
 /**
- * The shopping cart of the paper: a value is a list of items. A client that reads siblings unites
- * them, adds or removes an item, and writes under their context. No item that was put in may go
- * unless a client took it out. One taken out can come back with a sibling in which it still was:
- * that is what uniting means (paper, section 4.4), so it is counted and no fault.
+ * Checker for the shopping cart workload of the Dynamo paper. A value is a list of items. A client
+ * takes the union of all siblings, adds or removes an item, and writes back with their context. An
+ * added item must remain until a client removes it. A removed item can reappear through a sibling
+ * that still contains it (section 4.4 of the paper); that is counted but is not a violation.
  */
 import type { Operation } from './history.ts';
 
@@ -24,7 +24,7 @@ export interface CartVerdict {
 export function judgeCart(live: readonly string[], writes: readonly Operation[]): CartVerdict {
   const found = itemsOf(live);
   const added = new Set<string>();
-  /** And whether that was acknowledged. */
+  /** Maps each removed item to whether its removal was acknowledged. */
   const removed = new Map<string, boolean>();
   for (const { value = '', seen = [], outcome } of writes) {
     if (outcome === 'refused') continue;

@@ -1,4 +1,4 @@
-/** All faults, in the order in which they are tried. */
+/** All faults, in the order in which the suite runs them. */
 import type { Fault } from './fault.ts';
 import { peopleFaults } from './faults-of-people.ts';
 import { processFaults } from './faults-of-processes.ts';
@@ -12,6 +12,6 @@ export const catalogue: readonly Fault[] = [
 
 export function faultNamed(name: string): Fault {
   const found = catalogue.find((fault) => fault.name === name);
-  if (found === undefined) throw new Error(`there is no fault ${name}`);
+  if (found === undefined) throw new Error(`unknown fault ${name}`);
   return found;
 }

@@ -1,8 +1,7 @@
 /**
- * The clients of a run: one of each workload at each node, in a steady beat, and beside them an open
- * loop of keys that are written once. What the latter ask is sent when it is due, whatever has
- * become of what was sent before; so a moment in which a node does not answer shows in everything
- * that it should have answered then.
+ * The clients of a fault run. Each node gets one closed-loop client per workload, plus an open-loop
+ * probe on write-once keys. Probes are sent on schedule whether or not earlier probes have
+ * completed, so an outage shows in every request that was due during it.
  */
 import { Stream } from '../../support/open-load.ts';
 import type { Connection } from '../../support/steady-load.ts';
@@ -11,15 +10,17 @@ import type { Operation } from './history.ts';
 import { Journal } from './journal.ts';
 import { del, get, set, type Turn, workloads } from './workloads.ts';
 
-/** Five nodes that have just begun must manage it on two cores. */
+/**
+ * Interval between a client's operations. Five freshly started nodes must sustain it on two cores.
+ */
 const beatMs = 200;
-/** At each node. */
+/** Probe rate per node. */
 const probesPerSecond = 100;
-/** Shares of the probes; the rest are writes. */
+/** Fractions of the probes that are reads and deletes. The rest are writes. */
 const readShare = 0.4;
 const deleteShare = 0.05;
 const valueBytes = 100;
-/** Given to what is under way when the load ends. */
+/** How long to wait for in-flight requests when the workload stops. */
 const patienceMs = 10_000;
 export const onceWorkload = 'once';
 
@@ -55,7 +56,10 @@ export class Clients {
     return this;
   }
 
-  /** Settles when the last answer is there, or its connection is given up. */
+  /**
+   * Stops the clients, waits for outstanding requests to complete or time out, and returns the
+   * history.
+   */
   async stop(): Promise<readonly Operation[]> {
     this.#isOver = true;
     const answered = Promise.all([...this.#loops, ...this.#probes.map((probe) => probe.stop())]);

@@ -1,14 +1,14 @@
 /**
- * Sets that clients fill and empty together, and sessions: hashes that live for as long as clients
- * use them. No item that was added may go unless a client removed it, and none that was removed
- * comes back: a removal takes what it has seen, and an item is added once. A session may neither
- * lose what its user has just stored nor outlive its time. And queues, whose items clients take.
+ * Checkers for the set, session and queue workloads. A set member must remain until a client
+ * removes it and must not reappear afterwards, because each member is added once and a removal
+ * supersedes the addition it observed. A session is a hash whose TTL is refreshed on use; it must
+ * neither lose recent writes nor outlive its TTL. A queue must not lose items.
  */
 import { itemsOf, judgeCart } from './cart.ts';
 import type { Operation } from './history.ts';
 
 export const sessionMs = 3000;
-/** What the clocks of clients, nodes and a busy machine may differ by. */
+/** Tolerance for clock differences between clients and nodes, and for delays on a busy machine. */
 const slackMs = 1000;
 
 export interface BasketVerdict {
@@ -17,11 +17,14 @@ export interface BasketVerdict {
   readonly invented: readonly string[];
 }
 
-/** `changes`: SADD as a write of its item, SREM as one of nothing that has seen its item. */
+/**
+ * Checks the members of a set. In `changes`, SADD is a write of the member, and SREM is an empty
+ * write with the member in `seen`.
+ */
 export function judgeBasket(live: readonly string[], changes: readonly Operation[]): BasketVerdict {
   const issued = changes.filter(({ outcome }) => outcome !== 'refused');
   const known = itemsOf(issued.map(({ value = '' }) => value));
-  // One whose addition was in doubt may have come twice, and later than its removal.
+  // An uncertain SADD may have been applied twice, the second time after the removal.
   const added = new Set(changes.map(({ value, outcome }) => (outcome === 'ok' ? value : '')));
   const { lost, back } = judgeCart(live, changes);
   return {
@@ -32,17 +35,17 @@ export function judgeBasket(live: readonly string[], changes: readonly Operation
 }
 
 export interface QueueVerdict {
-  /** Neither there nor given to a client. */
+  /** Acknowledged items that are neither in the queue nor were delivered to a client. */
   readonly lost: readonly string[];
-  /** Given out more often than a failing ring may: twice. */
+  /** Items delivered more than twice. One redelivery is allowed during a fault. */
   readonly repeated: readonly string[];
   readonly invented: readonly string[];
 }
 
 /**
- * Lists, sorted sets and streams whose items clients take out. `changes`: a write adds an item, a
- * delete has found the one that it took. One that its client does not know the end of may have
- * taken an item too, for as long as the nodes wait for that client.
+ * Checks a list, sorted set or stream that is used as a queue. In `changes`, a write is a push, and
+ * a delete is a pop with its item in `found`. Each uncertain pop may account for one missing item,
+ * because the nodes may still be waiting for its delivery to be confirmed.
  */
 export function judgeQueue(live: readonly string[], changes: readonly Operation[]): QueueVerdict {
   const takes = changes.filter(({ action }) => action === 'delete');
@@ -68,7 +71,10 @@ export function judgeQueue(live: readonly string[], changes: readonly Operation[
 
 export type SessionVerdict = 'fine' | 'stale' | 'outlived';
 
-/** `refreshes`: each stores its value as a field and lets the session live for `sessionMs` more. */
+/**
+ * Checks one read of a session. Each refresh stores its value as a field and resets the TTL to
+ * `sessionMs`.
+ */
 export function judgeSession(
   { found = [], atMs, endMs }: Operation,
   refreshes: readonly Operation[],

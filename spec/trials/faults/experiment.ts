@@ -1,6 +1,7 @@
 /**
- * One fault, or several at once, while clients go on: calm, the fault, its end, calm again; then the
- * ring rests until all copies are equal, and everything is read once more.
+ * Runs one fault experiment under load: a healthy period, one or more simultaneous faults,
+ * recovery, and another healthy period. It then waits for the replicas to converge and reads every
+ * key.
  */
 import { infoOf, type RingNode, type RingProcess, until } from '../../support/ring-process.ts';
 import { Lab } from '../lab.ts';
@@ -18,34 +19,42 @@ const calmMs = 4000;
 const holdMs = 10_000;
 const wellTimeoutMs = 180_000;
 const readTogether = 50;
-/** One in so many of the keys that are written once is compared on all its owners. */
+/** Sampling interval for the write-once keys whose replicas are compared. */
 const comparedOnceEvery = 20;
 
 export interface Figures extends Findings {
-  /** From the end of the fault until all nodes are up and no hint is left; undefined: never. */
+  /**
+   * Time from the end of the fault until all nodes were up and all hints delivered. Undefined if
+   * the ring did not recover.
+   */
   readonly healedMs: number | undefined;
-  /** Keys whose owners do not hold the same in the end. */
+  /** Keys whose replicas still differ at the end of the run. */
   readonly unequal: readonly string[];
-  /** Members that others no longer knew while the fault lasted: a silent member has not left. */
+  /**
+   * Members missing from a healthy node's member list during the fault. An unreachable node must
+   * remain a member.
+   */
   readonly forgotten: readonly string[];
-  /** What clients of other nodes noticed. */
+  /** Longest outage seen by clients of the unaffected nodes. */
   readonly outageMs: number;
   readonly slowestMs: number;
-  /** How often a healthy node was taken for dead. */
+  /** Number of times a healthy node was suspected dead. */
   readonly falseSuspicions: number;
 }
 
 export interface Run {
   readonly figures: Figures;
   readonly history: readonly Operation[];
-  /** When the fault began and all was well again, ms since the run began. */
+  /** Start of the fault and end of the recovery, in milliseconds since the run started. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** Indexes of the nodes that suffered. */
+  /** Indexes of the nodes that the fault was injected into. */
   readonly struck: readonly number[];
 }
 
-/** `minutes`: how long the fault lasts, if not as long as usual. */
+/**
+ * Runs the experiment on a new ring. `minutes` is the duration of the fault, or 0 for the default.
+ */
 export async function experiment(faults: readonly Fault[], minutes: number): Promise<Run> {
   const lab = new Lab(faults.flatMap(({ equipment = [] }) => equipment));
   try {
@@ -72,7 +81,7 @@ async function suffer(lab: Lab, faults: readonly Fault[], forMs: number): Promis
   const forgotten = await forgottenBy(others, ring);
   const endMs = journal.nowMs;
   await Promise.all(ends.map((end) => end()));
-  const healedMs = await until('the ring is whole', () => isWhole(ring), wellTimeoutMs).then(
+  const healedMs = await until('the ring has recovered', () => isWhole(ring), wellTimeoutMs).then(
     () => journal.nowMs - endMs,
     () => undefined,
   );
@@ -99,7 +108,9 @@ async function suffer(lab: Lab, faults: readonly Fault[], forMs: number): Promis
   return { figures, history, fromMs, toMs, struck };
 }
 
-/** Nodes for each fault, from the last one down, so that several faults strike different ones. */
+/**
+ * Assigns victims from the last node downwards, so that simultaneous faults hit different nodes.
+ */
 function victimsOf(faults: readonly Fault[]): readonly (readonly number[])[] {
   let next = nodesCount;
   return faults.map(({ victims }) =>
@@ -149,7 +160,7 @@ async function unequalAtLast(
   return lastingUnequalOf(ring, keys, wellTimeoutMs);
 }
 
-/** Keys that many clients shared through every node, the others through one. */
+/** Performs the final reads: shared keys through every node, and write-once keys through one. */
 async function readAll(
   ring: RingProcess,
   journal: Journal,
@@ -166,7 +177,7 @@ async function readAll(
   await times(turns.length, readTogether, async (index) => {
     const turn = turns[index];
     if (turn === undefined) return;
-    await until(`a read of ${turn.key} through node ${turn.node} is answered`, async () => {
+    await until(`a read of ${turn.key} through node ${turn.node} succeeds`, async () => {
       const { outcome, error } = await readWhole(turn);
       if (outcome !== 'ok') throw new Error(error);
       return true;

@@ -1,12 +1,12 @@
-/** What may happen to a ring: one row of the tables in `faults-of-*.ts`. */
+/** The definition of an injectable fault, and helpers shared by the fault tables. */
 
 import type { Equipment, Lab } from '../lab.ts';
 import { sleep } from '../trial.ts';
 
-/** The size of the ring that suffers. */
+/** Number of nodes in the ring under test. */
 export const nodesCount = 5;
 
-/** Settles when the fault is over and what it broke has been started again. */
+/** Ends a fault and restarts any nodes that it stopped. */
 export type End = () => Promise<void>;
 
 export interface Fault {
@@ -14,18 +14,23 @@ export interface Fault {
   readonly summary: string;
   readonly equipment?: readonly Equipment[];
   readonly directives?: readonly string[];
-  /** All nodes agree on which are up: counters and sums stay right. */
+  /**
+   * True if all nodes agree on which nodes are up during this fault, so counters and account totals
+   * must stay exact.
+   */
   readonly isAgreed?: boolean;
   /**
-   * How many nodes suffer. What clients notice is told of the other nodes; where none is left, of
-   * all.
+   * Number of affected nodes. Client impact is measured on the remaining nodes, or on all nodes if
+   * none remains.
    */
   readonly victims: number;
-  /** Settles when it has begun. `victims` are indexes of nodes. */
+  /**
+   * Injects the fault into the nodes with the given indexes and returns the function that ends it.
+   */
   strike(lab: Lab, victims: readonly number[]): Promise<End>;
 }
 
-/** Again and again, until it is ended; never in the middle. */
+/** Repeats `act` until the returned function is called. A round in progress always completes. */
 export function repeatedly(everyMs: number, act: (round: number) => Promise<void>): End {
   let isOver = false;
   const rounds = (async () => {
@@ -42,6 +47,6 @@ export function repeatedly(everyMs: number, act: (round: number) => Promise<void
 
 export function only(victims: readonly number[]): number {
   const [victim] = victims;
-  if (victim === undefined) throw new Error('a fault needs a node to strike');
+  if (victim === undefined) throw new Error('the fault needs a victim node');
   return victim;
 }

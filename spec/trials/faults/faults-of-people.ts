@@ -1,4 +1,4 @@
-/** Clocks that are set, limits that are too low, clients without manners, operators at work. */
+/** Operational faults: wrong clocks, low resource limits, misbehaving clients and ring changes. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -16,7 +16,7 @@ export const peopleFaults: readonly Fault[] = [
   clock('clock-behind', 'the clock of one node is an hour behind', -hourMs),
   {
     name: 'clock-jumps',
-    summary: 'the clock of one node jumps by half a minute every second, to and fro',
+    summary: 'the clock of one node alternates every second between 30 s ahead and 30 s behind',
     equipment: ['clocks'],
     victims: 1,
     strike: async ({ clocks }, victims) => {
@@ -31,7 +31,7 @@ export const peopleFaults: readonly Fault[] = [
   },
   {
     name: 'no-descriptors',
-    summary: `one node may open 30 files more, and ${idleClients} clients come`,
+    summary: `${idleClients} clients connect to a node with only 30 spare file descriptors`,
     victims: 1,
     strike: async ({ ring }, victims) => {
       const node = ring.node(only(victims));
@@ -47,13 +47,13 @@ export const peopleFaults: readonly Fault[] = [
   },
   {
     name: 'abused',
-    summary: 'clients of one node send noise, ask much and read nothing, come and go by hundreds',
+    summary: 'clients of one node send garbage, ignore large replies and reconnect rapidly',
     victims: 1,
     strike: async ({ ring }, victims) => abuse(ring.node(only(victims))),
   },
   {
     name: 'node-joins',
-    summary: 'a sixth node joins, and leaves again',
+    summary: 'a sixth node joins and then leaves',
     victims: 0,
     strike: async ({ ring }) => {
       const node = await ring.add();
@@ -63,7 +63,7 @@ export const peopleFaults: readonly Fault[] = [
   },
   {
     name: 'node-replaced',
-    summary: 'one node is killed for good, and an empty one takes its place',
+    summary: 'one node is killed permanently and replaced by an empty node',
     victims: 1,
     strike: async ({ ring }, victims) => {
       const node = ring.node(only(victims));
@@ -75,7 +75,7 @@ export const peopleFaults: readonly Fault[] = [
   },
   {
     name: 'weights',
-    summary: 'the weight of one node is doubled, and halved again',
+    summary: 'the weight of one node is doubled and then restored',
     victims: 0,
     strike: async ({ ring }) => {
       const weigh = async (weight: string): Promise<void> => {
@@ -101,7 +101,7 @@ function clock(name: string, summary: string, offsetMs: number): Fault {
   };
 }
 
-/** The soft one, which may go up again. */
+/** Returns the soft limit on open files. Unlike the hard limit, it can be raised again. */
 function limitOf({ pid }: RingNode): string {
   const options = ['--nofile', '--output', 'SOFT', '--noheadings', '--raw', '--pid'];
   return execFileSync('prlimit', [...options, String(pid)], { encoding: 'utf8' }).trim();
@@ -115,7 +115,7 @@ function socketTo({ host, port }: RingNode): Socket {
   return connect({ host, port }).on('error', () => {});
 }
 
-/** Takes the kinds of abuse in turn while the fault lasts. */
+/** Cycles through several kinds of client misbehaviour until the fault ends. */
 async function abuse(node: RingNode): Promise<End> {
   const greedy = socketTo(node);
   greedy.pause();

@@ -1,4 +1,4 @@
-/** Killed, paused, starved, restarted. */
+/** Process faults: kills, pauses, CPU starvation and restarts. */
 import { sleep } from '../trial.ts';
 import { type Fault, nodesCount, only, repeatedly } from './fault.ts';
 
@@ -8,7 +8,7 @@ const awayMs = 30_000;
 export const processFaults: readonly Fault[] = [
   {
     name: 'killed',
-    summary: 'kill -9 of one node, started again 10 s later',
+    summary: 'kill -9 of one node, restarted 10 s later',
     isAgreed: true,
     victims: 1,
     strike: async ({ ring }, victims) => {
@@ -18,7 +18,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     name: 'away',
-    summary: 'one node is down for 40 s, and nobody may keep hints for it',
+    summary: 'one node is down for 40 s with hinted handoff disabled',
     directives: ['--hint-quota-bytes', '0'],
     victims: 1,
     strike: async ({ ring }, victims) => {
@@ -29,7 +29,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     name: 'killed-often',
-    summary: 'two nodes in turn, kill -9 every two seconds, down for one',
+    summary: 'kill -9 of two nodes alternately, every 2 s, each down for 1 s',
     victims: 2,
     strike: async ({ ring }, victims) =>
       repeatedly(downMs, async (round) => {
@@ -41,7 +41,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     name: 'all-killed',
-    summary: 'kill -9 of all nodes at once, started again without seeds',
+    summary: 'kill -9 of all nodes at once, restarted without seeds',
     isAgreed: true,
     victims: nodesCount,
     strike: async ({ ring }) => {
@@ -61,7 +61,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     name: 'starved',
-    summary: 'one node runs for 50 ms of every 500',
+    summary: 'one node runs for only 50 ms out of every 500 ms',
     victims: 1,
     strike: async ({ ring }, victims) => {
       const node = ring.node(only(victims));

@@ -1,4 +1,6 @@
-/** The power fails, disks are full, slow, damaged, emptied, copied, exchanged, and go back in time. */
+/**
+ * Storage faults: power loss, and full, slow, corrupt, wiped, cloned, swapped or rolled-back disks.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,21 +14,23 @@ import { type End, type Fault, nodesCount, only, repeatedly } from './fault.ts';
 const downMs = 3000;
 const cutOffMs = 5000;
 const damagedBytes = 8;
-/** A node that was away for longer is known by its peers to have been further than its disk. */
+/**
+ * Age of the restored backup. It is old enough for peers to detect that the disk was rolled back.
+ */
 const goneBackMs = 100_000;
 const nothingToEnd: End = async () => {};
 
 export const storageFaults: readonly Fault[] = [
   {
     name: 'power-cut',
-    summary: 'one node loses its power, and what its disk had not been told to keep',
+    summary: 'one node loses power and its unsynced writes',
     equipment: ['disks'],
     victims: 1,
     strike: (lab, victims) => cutPower(lab, victims),
   },
   {
     name: 'power-cut-of-all',
-    summary: 'all nodes lose their power at once, with appendfsync always',
+    summary: 'all nodes lose power at once, with appendfsync always',
     equipment: ['disks'],
     directives: ['--appendfsync', 'always'],
     victims: nodesCount,
@@ -41,13 +45,13 @@ export const storageFaults: readonly Fault[] = [
   },
   {
     name: 'disk-full',
-    summary: 'no byte is left on the disk of one node, until there is room again',
+    summary: 'the disk of one node fills up completely, then space is freed',
     equipment: ['disks'],
     victims: 1,
     strike: async ({ ring }, victims) => {
       const filler = join(DiskImages.mountOf(ring.node(only(victims))), 'filler');
       const fill = async (): Promise<void> => {
-        // Whatever the node gives back is taken as well.
+        // Also consume any space that the node frees.
         execFileSync('sh', ['-c', `cat /dev/zero >> ${filler} || true`], { stdio: 'ignore' });
       };
       await fill();
@@ -60,7 +64,7 @@ export const storageFaults: readonly Fault[] = [
   },
   {
     name: 'disk-slow',
-    summary: 'the disk of one node takes nothing for 400 ms of every 500',
+    summary: 'the disk of one node blocks writes for 400 ms out of every 500 ms',
     equipment: ['disks'],
     victims: 1,
     strike: async ({ ring }, victims) => {
@@ -75,23 +79,23 @@ export const storageFaults: readonly Fault[] = [
   ...['log', 'ldb', 'MANIFEST', 'CURRENT'].map((kind) =>
     whileDown({
       name: `damaged-${kind.toLowerCase()}`,
-      summary: `${damagedBytes} bytes changed in each ${kind} file of one node that is killed`,
+      summary: `one node is killed and ${damagedBytes} bytes are corrupted in each ${kind} file`,
       change: ({ dir }) => damage(join(dir, 'level'), kind),
     }),
   ),
   whileDown({
     name: 'damaged-commit-log',
-    summary: `${damagedBytes} bytes changed in each file of the commit log of one node that is killed`,
+    summary: `one node is killed and ${damagedBytes} bytes are corrupted in each commit log file`,
     change: ({ dir }) => damage(dir, 'commit-log'),
   }),
   whileDown({
     name: 'wiped',
-    summary: 'one node is killed and comes back with an empty disk',
+    summary: 'one node is killed and restarts with an empty disk',
     change: ({ dir }) => empty(dir),
   }),
   {
     name: 'cut-off-and-lost',
-    summary: 'one node is cut off from all others for 5 s, and then its disk is lost',
+    summary: 'one node is isolated for 5 s and then loses its disk',
     equipment: ['links'],
     victims: 1,
     strike: async ({ ring, links }, victims) => {
@@ -108,7 +112,7 @@ export const storageFaults: readonly Fault[] = [
   },
   {
     name: 'gone-back',
-    summary: 'one node is killed and comes back with a copy of its disk from 100 s before',
+    summary: 'one node is killed and restarts from a backup that is 100 s old',
     victims: 1,
     strike: async ({ ring }, victims) => {
       const node = ring.node(only(victims));
@@ -125,11 +129,12 @@ export const storageFaults: readonly Fault[] = [
   },
   {
     name: 'exchanged',
-    summary: 'two nodes are killed and each comes back with the disk of the other',
+    summary: 'two nodes are killed and restart with their disks swapped',
     victims: 2,
     strike: async ({ ring }, victims) => {
       const [one, other] = victims.map((index) => ring.node(index));
-      if (one === undefined || other === undefined) throw new Error('two disks are exchanged');
+      if (one === undefined || other === undefined)
+        throw new Error('swapping disks needs two nodes');
       for (const node of [one, other]) await node.kill('SIGKILL');
       renameSync(one.dir, `${one.dir}-aside`);
       renameSync(other.dir, one.dir);
@@ -141,7 +146,7 @@ export const storageFaults: readonly Fault[] = [
   },
   {
     name: 'cloned',
-    summary: 'a copy of the disk of one node is started beside it',
+    summary: 'a second process starts from a copy of the disk of a running node',
     victims: 1,
     strike: async ({ ring }, victims) => {
       const node = ring.node(only(victims));
@@ -172,7 +177,7 @@ async function cutPower({ ring, disks }: Lab, victims: readonly number[]): Promi
   };
 }
 
-/** What may be done to the directory of a node that does not run. */
+/** Creates a fault that kills a node and applies `change` to its data directory. */
 function whileDown({
   name,
   summary,
@@ -197,8 +202,9 @@ function whileDown({
 }
 
 /**
- * One that refuses to start with what it finds gets an empty disk, as its message says. One that
- * runs and takes no commands yet fills itself from the others.
+ * Restarts a node. If it refuses to start on its data, wipes the directory as the error message
+ * advises and tries again. A node that is running but not yet ready is left to rebuild from its
+ * peers.
  */
 async function restartOrEmpty(ring: RingProcess, index: number): Promise<void> {
   const node = ring.node(index);
@@ -206,7 +212,7 @@ async function restartOrEmpty(ring: RingProcess, index: number): Promise<void> {
     await ring.restart(index);
   } catch {
     if (node.child.process.exitCode === null) return;
-    console.log(`        ${node.name} does not start: ${node.child.stderr.trim()}`);
+    console.log(`        ${node.name} failed to start: ${node.child.stderr.trim()}`);
     empty(node.dir);
     await ring.restart(index);
   }

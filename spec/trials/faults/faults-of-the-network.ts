@@ -1,4 +1,4 @@
-/** Links that are cut, slow, narrow, and break; and cables that are pulled. */
+/** Network faults: partitions, latency, low bandwidth, connection resets and packet loss. */
 import { cut, mend } from '../namespaces.ts';
 import type { Condition } from '../peer-links.ts';
 import { pick, sleep } from '../trial.ts';
@@ -10,7 +10,7 @@ const isCut: Condition = { isCut: true };
 const without = (victims: readonly number[]): number[] =>
   all.filter((index) => !victims.includes(index));
 
-/** One condition for all links between those two sides, while it lasts. */
+/** Creates a fault that applies `condition` to all links between two groups of nodes. */
 function split(
   name: string,
   summary: string,
@@ -34,14 +34,14 @@ function split(
 }
 
 export const networkFaults: readonly Fault[] = [
-  split('isolated', 'one node is cut off from all others', 1, isCut),
-  split('halves', 'two nodes are cut off from three', 0, isCut, () => [
+  split('isolated', 'one node is partitioned from all others', 1, isCut),
+  split('halves', 'two nodes are partitioned from the other three', 0, isCut, () => [
     [0, 1],
     [2, 3, 4],
   ]),
   split(
     'bridge',
-    'two pairs are cut off from each other, the fifth node sees all',
+    'two pairs of nodes are partitioned from each other; the fifth node reaches both',
     0,
     isCut,
     () => [
@@ -51,7 +51,7 @@ export const networkFaults: readonly Fault[] = [
   ),
   {
     name: 'one-way',
-    summary: 'nothing that one node sends arrives, and it hears everything',
+    summary: 'one node can receive but cannot send',
     equipment: ['links'],
     victims: 1,
     strike: async ({ links }, victims) => {
@@ -64,7 +64,7 @@ export const networkFaults: readonly Fault[] = [
   },
   {
     name: 'flapping',
-    summary: 'one node is cut off for a second of every two',
+    summary: 'one node is isolated for 1 s out of every 2 s',
     equipment: ['links'],
     victims: 1,
     strike: async ({ links }, victims) =>
@@ -74,13 +74,13 @@ export const networkFaults: readonly Fault[] = [
         links.between(victims, without(victims));
       }),
   },
-  split('slow-link', '100 ms more each way to one node', 1, { delayMs: 100 }),
+  split('slow-link', '100 ms of extra latency to and from one node', 1, { delayMs: 100 }),
   split('narrow-link', '50 KB/s each way for each connection of one node', 1, {
     bytesPerSecond: 50_000,
   }),
   {
     name: 'lossy',
-    summary: 'every 100 ms some link between two nodes stands still for 250 ms',
+    summary: 'every 100 ms, a random link stalls for 250 ms',
     equipment: ['links'],
     victims: 0,
     strike: async ({ links }) =>
@@ -93,7 +93,7 @@ export const networkFaults: readonly Fault[] = [
   },
   {
     name: 'resets',
-    summary: 'every 200 ms the connections between some two nodes break',
+    summary: 'every 200 ms, the connections between two random nodes are reset',
     equipment: ['links'],
     victims: 0,
     strike: async ({ links }) =>
@@ -104,7 +104,7 @@ export const networkFaults: readonly Fault[] = [
   },
   {
     name: 'cable-pulled',
-    summary: 'one node without network: packets vanish, connections too',
+    summary: 'all peer packets of one node are dropped, including connection attempts',
     equipment: ['cables'],
     victims: 1,
     strike: async (_, victims) => {
@@ -114,7 +114,7 @@ export const networkFaults: readonly Fault[] = [
   },
   {
     name: 'switch-fails',
-    summary: 'two nodes behind another switch than the rest: packets between them vanish',
+    summary: 'all packets between two nodes and the other three are dropped',
     equipment: ['cables'],
     victims: 0,
     strike: async () => {

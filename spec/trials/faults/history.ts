@@ -1,33 +1,34 @@
 /**
- * What clients asked and what they were told: the only thing that the checkers judge by. Kept as
- * Jepsen keeps it, one operation a line (NDJSON), but with both its times in that line.
+ * The history of client requests and replies, which is the only input to the checkers. As in
+ * Jepsen, it is stored one operation per line (NDJSON), but a line holds both the start and the end
+ * time.
  */
 
 /**
- * `refused` has certainly not happened; of what is `uncertain` nothing is known, it may even take
- * effect later.
+ * A `refused` operation was definitely not applied. An `uncertain` one may or may not have been
+ * applied, and may still take effect later.
  */
 export type Outcome = 'ok' | 'refused' | 'uncertain';
 
 export interface Operation {
-  /** Index of the node that was asked. */
+  /** Index of the node that received the request. */
   readonly node: number;
   readonly action: 'read' | 'write' | 'delete' | 'increment';
-  /** `workload:...` */
+  /** The key, prefixed with the workload name and a colon. */
   readonly key: string;
-  /** What was written; no two writes of a key have the same. */
+  /** The written value, which is unique among the writes to this key. */
   readonly value?: string;
-  /** The siblings that the client had seen, and so meant to replace. */
+  /** The siblings that the client had read and that this write supersedes. */
   readonly seen?: readonly string[];
   /**
-   * What a read has found; several are siblings, newest first. A delete that has found nothing has
-   * changed nothing.
+   * The values returned, with siblings ordered newest first. A delete that found nothing is a
+   * no-op.
    */
   readonly found?: readonly string[];
   readonly outcome: Outcome;
-  /** First word of the error. */
+  /** The error prefix. */
   readonly error?: string;
-  /** When it was sent, or should have been: ms since the run began. */
+  /** Actual or scheduled send time, in milliseconds since the run started. */
   readonly atMs: number;
   readonly endMs: number;
 }
@@ -40,7 +41,7 @@ export function toNdjson(operations: readonly Operation[]): string {
   return operations.map((one) => `${JSON.stringify(one)}\n`).join('');
 }
 
-/** By key, in the order in which they were sent. */
+/** Groups operations by key, ordered by send time. */
 export function byKey(operations: readonly Operation[]): Map<string, Operation[]> {
   const keys = new Map<string, Operation[]>();
   for (const operation of operations.toSorted((a, b) => a.atMs - b.atMs)) {

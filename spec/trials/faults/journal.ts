@@ -1,15 +1,15 @@
-/** Writes down what becomes of each operation. */
+/** Records the outcome and timing of each client operation. */
 import { errorWord, refusals } from '../../support/steady-load.ts';
 import type { Operation, Outcome } from './history.ts';
 
-/** What is known before it is sent. */
+/** The fields of an operation that are known before it is sent. */
 export type Question = Pick<Operation, 'node' | 'action' | 'key' | 'value' | 'seen'>;
 
 export class Journal {
   readonly operations: Operation[] = [];
   readonly #beganMs: number;
 
-  /** One that goes on where another has ended has the times of that one. */
+  /** Pass an earlier journal as `before` to share its time origin. */
   constructor(before?: Journal) {
     this.#beganMs = before === undefined ? performance.now() : before.#beganMs;
   }
@@ -18,7 +18,10 @@ export class Journal {
     return performance.now() - this.#beganMs;
   }
 
-  /** A list that `ask` gives is what was found. `atMs`: when it was due, if not now. */
+  /**
+   * Runs `send` and records the outcome. An array result is stored as `found`. `atMs` is the
+   * scheduled send time and defaults to now.
+   */
   async note(
     question: Question,
     ask: () => Promise<unknown>,

@@ -13,8 +13,8 @@ function lastRead(key: string, ...found: readonly string[]): Operation {
   return { ...acked, action: 'read', key, found, atMs: 10, endMs: 11 };
 }
 
-describe('the judge of a history', () => {
-  it('holds each key to the rules of its workload', () => {
+describe('the history checker', () => {
+  it('checks each key against the rules of its workload', () => {
     const keys = ['once:1', 'register:1', 'siblings:1', 'cart:1'];
     const history = keys.map((key) => written(key, 'a'));
     const whole = judge(
@@ -30,14 +30,14 @@ describe('the judge of a history', () => {
     expect(empty.lost).to.have.length(4);
   });
 
-  it('tells apart what is lost in the end and what was missed on the way', () => {
+  it('distinguishes a temporarily stale read from a lost write', () => {
     const missed = { ...lastRead('once:1'), atMs: 2, endMs: 3 };
     const found = judge([written('once:1', 'a'), missed], [lastRead('once:1', 'a')]);
     expect(found.stale).to.equal(1);
     expect([found.lost, found.wrong]).to.deep.equal([[], []]);
   });
 
-  it('takes a delete that found nothing for none', () => {
+  it('ignores a delete that found no key', () => {
     const idle = {
       ...written('once:1', 'a'),
       action: 'delete',
@@ -48,7 +48,7 @@ describe('the judge of a history', () => {
     expect(judge([written('once:1', 'a'), idle], [lastRead('once:1', 'a')]).lost).to.deep.equal([]);
   });
 
-  it('reports counters that are out of their bounds', () => {
+  it('reports a counter whose final value is out of bounds', () => {
     const increment = {
       ...acked,
       action: 'increment',
@@ -60,20 +60,20 @@ describe('the judge of a history', () => {
     expect(judge([increment], [lastRead('counter:1', '2')]).miscounted).to.have.length(1);
   });
 
-  it('reports accounts whose sum has changed', () => {
+  it('reports bank accounts whose total balance has changed', () => {
     const history = [written('bank:1', 'a'), lastRead('bank:1', '-3', '0', '3')];
     const found = judge(history, [lastRead('bank:1', '-3', '1', '3')]);
     expect(found.miscounted).to.have.length(1);
   });
 });
 
-describe('an outage', () => {
+describe('outage measurement', () => {
   const asked = (atMs: number, waitedMs: number, more = {}): Operation => ({
     ...lastRead('once:1', 'a'),
     ...{ atMs, endMs: atMs + waitedMs, ...more },
   });
 
-  it('lasts from the first request that fails or is late to the next that is served in time', () => {
+  it('measures from the first failed or late request to the next timely reply', () => {
     const failed = { outcome: 'uncertain' };
     const requests = [
       asked(0, 1),
@@ -86,7 +86,7 @@ describe('an outage', () => {
     expect(longestOutage([asked(0, 1), asked(10, 1)])).to.equal(0);
   });
 
-  it('is one of a node: others that are served meanwhile do not end it', () => {
+  it('does not end the outage of one node when another node replies', () => {
     const requests = [asked(0, 400), asked(10, 1, { node: 1 }), asked(90, 1)];
     expect(longestOutage(requests)).to.equal(90);
   });

@@ -1,4 +1,4 @@
-/** What a history says of a run: all that its clients were promised, held against what they got. */
+/** Checks the history of a fault run against the guarantees of each workload. */
 import { judgeCart } from './cart.ts';
 import { judgeBasket, judgeQueue, judgeSession } from './collections.ts';
 import { byKey, isChange, type Operation } from './history.ts';
@@ -6,28 +6,30 @@ import { inventedValues, lostValues } from './siblings.ts';
 import { counterBounds, judgeRead } from './single-value.ts';
 
 export interface Findings {
-  /** Writes, deletes and increments that were acknowledged. */
+  /** Number of acknowledged writes, deletes and increments. */
   readonly acknowledged: number;
   readonly uncertain: number;
   readonly refused: number;
   readonly reads: number;
-  /** Acknowledged, and not there when all is over. */
+  /** Acknowledged writes that are missing from the final reads. */
   readonly lost: readonly string[];
-  /** Answers that no order of the writes explains. */
+  /** Replies that are inconsistent with every possible order of the writes. */
   readonly wrong: readonly string[];
-  /** Reads that missed what was acknowledged before they began. */
+  /** Number of reads that missed a write acknowledged before the read started. */
   readonly stale: number;
   /**
-   * Counters beyond their bounds, and accounts whose sum has changed: no fault where nodes disagree on
-   * which are up.
+   * Counters that are out of bounds and accounts whose total has changed. These are tolerated for
+   * faults during which nodes disagree on which nodes are up.
    */
   readonly miscounted: readonly string[];
-  /** Items that were taken out of a cart and came back with a sibling. */
+  /** Largest number of removed items that reappeared in one cart through a sibling. */
   readonly itemsBack: number;
   readonly siblingsMost: number;
 }
 
-/** `finals`: reads of every key, made when the ring was whole and had rested. */
+/**
+ * Checks a history. `finals` are reads of every key, taken after the ring recovered and converged.
+ */
 export function judge(history: readonly Operation[], finals: readonly Operation[]): Findings {
   const lastReads = byKey(finals);
   const tally: Tally = {
@@ -100,11 +102,12 @@ function siblings({ key, changes, reads, last }: KeyHistory, tally: Tally): void
   countSiblings(reads, tally);
   for (const { found = [], node } of [...reads, ...last]) {
     const invented = inventedValues(found, changes);
-    if (invented.length > 0) tally.wrong.push(`${key} had ${invented} at n${node + 1}`);
+    if (invented.length > 0)
+      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
   for (const { found = [], node } of last) {
     const missing = lostValues(found, changes);
-    if (missing.length > 0) tally.lost.push(`${key} lacks ${missing} at n${node + 1}`);
+    if (missing.length > 0) tally.lost.push(`${key} is missing ${missing} on n${node + 1}`);
   }
 }
 
@@ -112,7 +115,7 @@ function cart({ key, changes, reads, last }: KeyHistory, tally: Tally): void {
   countSiblings(reads, tally);
   for (const { found = [], node } of last) {
     const { lost, back } = judgeCart(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} lacks ${lost} at n${node + 1}`);
+    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
     tally.itemsBack = Math.max(tally.itemsBack, back.length);
   }
 }
@@ -126,28 +129,30 @@ function countSiblings(reads: readonly Operation[], tally: Tally): void {
 function basket({ key, changes, reads, last }: KeyHistory, tally: Tally): void {
   for (const { found = [], node } of [...reads, ...last]) {
     const { invented } = judgeBasket(found, changes);
-    if (invented.length > 0) tally.wrong.push(`${key} had ${invented} at n${node + 1}`);
+    if (invented.length > 0)
+      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
   for (const { found = [], node } of last) {
     const { lost, back } = judgeBasket(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} lacks ${lost} at n${node + 1}`);
-    if (back.length > 0) tally.wrong.push(`${key} has ${back} again at n${node + 1}`);
+    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
+    if (back.length > 0) tally.wrong.push(`${key} resurrected ${back} on n${node + 1}`);
   }
 }
 
 function queue({ key, changes, last }: KeyHistory, tally: Tally): void {
   for (const { found = [], node } of last) {
     const { lost, repeated, invented } = judgeQueue(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} lacks ${lost} at n${node + 1}`);
-    if (repeated.length > 0) tally.wrong.push(`${key} gave ${repeated} three times`);
-    if (invented.length > 0) tally.wrong.push(`${key} had ${invented} at n${node + 1}`);
+    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
+    if (repeated.length > 0) tally.wrong.push(`${key} delivered ${repeated} more than twice`);
+    if (invented.length > 0)
+      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
 }
 
 function session({ changes, reads, last }: KeyHistory, tally: Tally): void {
   for (const read of [...reads, ...last]) {
     const verdict = judgeSession(read, changes);
-    if (verdict === 'outlived') tally.wrong.push(`${shown(read)}, and was over`);
+    if (verdict === 'outlived') tally.wrong.push(`${shown(read)}, but should have expired`);
     if (verdict === 'stale') tally.stale += 1;
   }
 }
@@ -156,10 +161,10 @@ function counter({ key, changes, last }: KeyHistory, tally: Tally): void {
   const [least, most] = counterBounds(changes);
   const counts = last.map(({ found }) => Number(found?.[0] ?? 0));
   const odd = counts.find((count) => count < least || count > most);
-  if (odd !== undefined) tally.miscounted.push(`${key} is ${odd}, not ${least}..${most}`);
+  if (odd !== undefined) tally.miscounted.push(`${key} is ${odd}, expected ${least}..${most}`);
 }
 
-/** Transfers change no sum. */
+/** Checks that transfers keep the total balance at zero. */
 function bank({ key, reads, last }: KeyHistory, tally: Tally): void {
   for (const { found = [], node, atMs } of [...reads, ...last]) {
     const sum = found.reduce((total, balance) => total + Number(balance), 0);

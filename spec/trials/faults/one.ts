@@ -1,6 +1,6 @@
 /**
- * `one.ts DIRECTORY MINUTES FAULT...`: one run, in a process of its own. Leaves `run.json` and the history,
- * `history.ndjson`, in the directory.
+ * `one.ts DIRECTORY MINUTES FAULT...` runs one fault experiment as a child process. It writes the
+ * results to `run.json` and the history to `history.ndjson` in DIRECTORY.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

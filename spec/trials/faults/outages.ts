@@ -1,13 +1,15 @@
 /**
- * How long clients were without service, by what an open loop asked. An outage begins with the
- * first request that fails or is answered late, and ends with the first after it that is answered
- * in time.
+ * Measures outages from the open-loop probes. An outage starts with the first request that fails or
+ * is late, and ends with the next request that succeeds in time.
  */
 import type { Operation } from './history.ts';
 
 const lateMs = 250;
 
-/** Ms; 0: all was answered in time. Reads and writes of each node are looked at apart. */
+/**
+ * Returns the longest outage in milliseconds, or 0 if there was none. The reads and the writes of
+ * each node are measured separately.
+ */
 export function longestOutage(operations: readonly Operation[]): number {
   const lanes = new Map<string, Operation[]>();
   for (const operation of operations.toSorted((a, b) => a.atMs - b.atMs)) {

@@ -1,8 +1,8 @@
-/** Two faults at once, drawn from a seed. */
+/** Picks pairs of simultaneous faults at random from a seed. */
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import type { Fault } from './fault.ts';
 
-/** With N=3 and W=2 no more may be away if clients are to be served. */
+/** Maximum number of nodes that may fail while the ring (N=3, W=2) is expected to serve clients. */
 const victimsMax = 2;
 
 export function drawPairs(
@@ -22,7 +22,7 @@ export function drawPairs(
 
 function fitTogether(one: Fault, other: Fault): boolean {
   const equipment = [...(one.equipment ?? []), ...(other.equipment ?? [])];
-  // Both say where a node is reached.
+  // These fixtures conflict, because both set the nodes' peer addresses.
   if (equipment.includes('links') && equipment.includes('cables')) return false;
   return one.victims + other.victims <= victimsMax;
 }

@@ -1,4 +1,4 @@
-/** The results: a row as each run ends, and pages to keep. */
+/** Formats the results of the fault suite as console rows and as report files. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { svgOf } from '../../../bench/chart.ts';
@@ -10,10 +10,10 @@ import { timelineOf } from './timeline.ts';
 export interface Result {
   readonly name: string;
   readonly summary: string;
-  /** Where its history lies. */
+  /** Directory that contains the history of the run. */
   readonly directory: string;
   readonly run?: Run;
-  /** Why there is no run to judge. */
+  /** The reason why the run produced no result. */
   readonly failure?: string;
 }
 
@@ -53,12 +53,15 @@ export function totalRow(results: readonly Result[]): string {
   const writes = sum(({ acknowledged }) => acknowledged);
   const lost = sum((figures) => figures.lost.length);
   const wrong = sum((figures) => figures.wrong.length);
-  return `${results.length} runs: ${lost} of ${writes} acknowledged writes lost, ${wrong} wrong answers`;
+  return (
+    `${results.length} runs: ${lost} of ${writes} acknowledged writes lost, ${wrong} ` +
+    'wrong replies'
+  );
 }
 
 const shownMax = 3;
 
-/** What must not be; each with what to look at. */
+/** Lists the violations of a run, with examples and the location of its history. */
 export function troubleOf({ run, failure, directory }: Result): readonly string[] {
   if (run === undefined) return [`no result: ${failure}`];
   const { lost, wrong, unequal, forgotten, healedMs } = run.figures;
@@ -67,14 +70,14 @@ export function troubleOf({ run, failure, directory }: Result): readonly string[
   const trouble = [
     ...some('lost', lost),
     ...some('wrong', wrong),
-    ...some('not equal on all owners', unequal),
-    ...some('members forgotten', forgotten),
-    ...(healedMs === undefined ? ['the ring did not become whole again'] : []),
+    ...some('replicas differ', unequal),
+    ...some('members dropped from the ring', forgotten),
+    ...(healedMs === undefined ? ['the ring did not recover'] : []),
   ];
   return trouble.length === 0 ? [] : [...trouble, `history: ${directory}`];
 }
 
-/** A table, and for each run its course in time. */
+/** Writes the summary table and a timeline chart for each run. */
 export function writeReport(results: readonly Result[]): void {
   const directory = join(root, 'bench', 'results');
   mkdirSync(join(directory, 'faults'), { recursive: true });

@@ -1,4 +1,4 @@
-/** A run in a process of its own, so that none inherits the memory or the network of another. */
+/** Runs each experiment in its own process, so that runs share no memory or network state. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import type { Result } from './report.ts';
 
 const runner = join(import.meta.dirname, 'one.ts');
 
-/** `entry`: the program that the nodes run, if not `dist/main.js`. */
+/** Runs one experiment. `entry` overrides the server script, which defaults to `dist/main.js`. */
 export async function runApart(
   faults: readonly Fault[],
   minutes?: number,
@@ -49,7 +49,7 @@ export async function runApart(
   };
 }
 
-/** The line in which Node names an uncaught error. */
+/** Returns the line of stderr on which Node.js reported an uncaught error. */
 function reasonIn(complaint: string): string | undefined {
   return complaint.split('\n').find((line) => /^\S*Error\b/.test(line));
 }

@@ -8,20 +8,20 @@ function put(value: string, seen: readonly string[], outcome: Outcome = 'ok'): O
   return { ...about, value, seen, outcome };
 }
 
-describe('values that are written under contexts', () => {
-  it('may go because a write replaced them that had seen them', () => {
+describe('the sibling checker', () => {
+  it('accepts a missing value if a later write observed and superseded it', () => {
     const writes = [put('a', []), put('b', ['a']), put('c', []), put('d', ['b', 'c'])];
     expect(lostValues(['d'], writes)).to.deep.equal([]);
     expect(lostValues(['a', 'd'], writes)).to.deep.equal([]);
   });
 
-  it('are lost if nobody has seen them', () => {
+  it('reports a missing value as lost if no surviving write supersedes it', () => {
     const writes = [put('a', []), put('b', []), put('c', ['a'])];
     expect(lostValues(['c'], writes)).to.deep.equal(['b']);
     expect(lostValues([], writes)).to.deep.equal(['a', 'b', 'c']);
   });
 
-  it('may be replaced by a write in doubt if that is there, and by none that was refused', () => {
+  it('lets a surviving uncertain write supersede a value, but never a rejected write', () => {
     const doubtful = [put('a', []), put('b', ['a'], 'uncertain')];
     expect(lostValues(['b'], doubtful)).to.deep.equal([]);
     expect(lostValues([], doubtful)).to.deep.equal(['a']);
@@ -29,20 +29,20 @@ describe('values that are written under contexts', () => {
     expect(lostValues(['b'], refused)).to.deep.equal(['a']);
   });
 
-  it('are invented if nobody wrote them, or their write was refused', () => {
+  it('reports a value that was never written or whose write was rejected', () => {
     const writes = [put('a', []), put('b', [], 'refused'), put('c', [], 'uncertain')];
     expect(inventedValues(['a', 'b', 'c', 'd'], writes)).to.deep.equal(['b', 'd']);
   });
 });
 
-describe('a cart', () => {
-  it('keeps every item that nobody took out', () => {
+describe('the cart checker', () => {
+  it('reports a missing item as lost if no client removed it', () => {
     const writes = [put('milk', []), put('beer', []), put('milk beer tea', ['milk', 'beer'])];
     expect(judgeCart(['milk beer tea'], writes).lost).to.deep.equal([]);
     expect(judgeCart(['milk tea'], writes).lost).to.deep.equal(['beer']);
   });
 
-  it('may lose an item that was taken out, and get it back with a sibling', () => {
+  it('allows a removed item to disappear or to reappear through a sibling', () => {
     const writes = [
       put('milk tea', []),
       put('tea', ['milk tea']),

@@ -1,10 +1,13 @@
 /**
- * Keys that are written under contexts. A value may go only because a write replaced it that had
- * seen it (invariant I2), and so on from there to one that is still live.
+ * Checker for keys written with causal contexts. A value may disappear only if a write that
+ * observed it superseded it (invariant I2), and the chain of such writes must end in a live value.
  */
 import type { Operation } from './history.ts';
 
-/** Acknowledged values that are neither live nor replaced by a write that knew them. */
+/**
+ * Returns the acknowledged values that are neither live nor transitively superseded by a live
+ * value.
+ */
 export function lostValues(
   live: readonly string[],
   writes: readonly Operation[],
@@ -28,7 +31,7 @@ export function lostValues(
   );
 }
 
-/** Live values that were never written, or whose write was refused. */
+/** Returns the live values that were never written or whose write was rejected. */
 export function inventedValues(
   live: readonly string[],
   writes: readonly Operation[],

@@ -1,19 +1,19 @@
 /**
- * Keys that hold one value: plain SET, GET, DEL and INCR. No quorum makes them linearizable, since a
- * write in doubt may surface at any time; but no read may find a value that was never written. One that finds
- * what was known to be replaced is stale, and so is one that finds nothing where something was known
- * to be: it happens to clients on two sides of a cut.
+ * Checker for single-value keys (SET, GET, DEL and INCR). Quorums do not make these linearizable,
+ * because an uncertain write may surface at any time, but a read must never return a value that was
+ * not written. A read is stale if it returns an overwritten value, or nil after an acknowledged
+ * write. Stale reads occur when clients are on different sides of a network partition.
  */
 import type { Operation } from './history.ts';
 
 export type Verdict = 'fine' | 'stale' | 'wrong';
 
-/** `changes`: all writes and deletes of the key that was read. */
+/** Classifies a read, given all writes and deletes of its key. */
 export function judgeRead(read: Operation, changes: readonly Operation[]): Verdict {
   const [found] = read.found ?? [];
   const issued = changes.filter(({ outcome }) => outcome !== 'refused');
   const known = issued.filter(({ outcome, endMs }) => outcome === 'ok' && endMs < read.atMs);
-  // A delete has no value, as what is not there.
+  // A delete has an undefined value, so it matches a read that returned nil.
   const sources = issued.filter(({ value, atMs }) => value === found && atMs <= read.endMs);
   if (found === undefined && sources.length === 0) return known.length === 0 ? 'fine' : 'stale';
   if (sources.length === 0) return 'wrong';
@@ -21,12 +21,15 @@ export function judgeRead(read: Operation, changes: readonly Operation[]): Verdi
   return sources.every(isReplaced) ? 'stale' : 'fine';
 }
 
-/** One in doubt may take effect after anything. */
+/**
+ * True if `older` definitely took effect before `newer`. An uncertain write may take effect at any
+ * time.
+ */
 function isBefore(older: Operation, newer: Operation): boolean {
   return older.outcome === 'ok' && older.endMs < newer.atMs;
 }
 
-/** What a counter may be when all of these are over. */
+/** Returns the lowest and highest value that a counter may have after these increments. */
 export function counterBounds(increments: readonly Operation[]): readonly [number, number] {
   const count = (outcome: string): number =>
     increments.filter((one) => one.outcome === outcome).length;

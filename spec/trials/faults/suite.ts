@@ -1,4 +1,6 @@
-/** One fault after the other, or two at once, each in a run of its own; the rows as they come. */
+/**
+ * Runs the faults singly or in pairs, each on a new ring, and prints a row as each run finishes.
+ */
 import { lacksOf } from '../lab.ts';
 import type { Wish } from '../trial.ts';
 import { breakBuild } from './broken-builds.ts';
@@ -8,13 +10,15 @@ import { type Result, rowOf, tableHead, totalRow, troubleOf, writeReport } from 
 import { runApart } from './run-apart.ts';
 
 export interface SuiteOptions extends Wish {
-  /** So many runs of two faults at once instead, drawn from `seed`. */
+  /** If set, runs this many pairs of simultaneous faults, picked using `seed`. */
   readonly pairs: number | undefined;
-  /** The name of a broken build to run it against. */
+  /** Name of a deliberately broken build to test instead of the current build. */
   readonly build: string | undefined;
 }
 
-/** Whether the ring has stood all of them. `names`: of faults; none: all. */
+/**
+ * Runs the named faults, or all faults if `names` is empty. Returns true if no run had a violation.
+ */
 export async function runFaults(
   names: readonly string[],
   { minutes, pairs, seed, build, isReported }: SuiteOptions,

@@ -1,4 +1,4 @@
-/** A run in time: what was answered in each half second, and how late. */
+/** Charts the throughput and p99 latency of a run in half-second buckets. */
 import type { Chart, Point } from '../../../bench/chart.ts';
 import type { Run } from './experiment.ts';
 import type { Operation } from './history.ts';
@@ -7,8 +7,8 @@ const spanMs = 500;
 
 export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run): Chart {
   const groups = [
-    { name: 'clients of nodes that were struck', isIn: (node: number) => struck.includes(node) },
-    { name: 'clients of the others', isIn: (node: number) => !struck.includes(node) },
+    { name: 'clients of faulty nodes', isIn: (node: number) => struck.includes(node) },
+    { name: 'clients of healthy nodes', isIn: (node: number) => !struck.includes(node) },
   ]
     .map(({ name, isIn }) => ({ name, asked: history.filter(({ node }) => isIn(node)) }))
     .filter(({ asked }) => asked.length > 0);
@@ -17,7 +17,7 @@ export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run
     x: { label: 'seconds' },
     panels: [
       {
-        y: { label: 'answers a second' },
+        y: { label: 'replies per second' },
         series: groups.map(({ name, asked }) => ({ name, points: answered(asked) })),
       },
       {
@@ -25,11 +25,11 @@ export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run
         series: groups.map(({ name, asked }) => ({ name, points: waits(asked) })),
       },
     ],
-    marks: [{ from: fromMs / 1000, to: toMs / 1000, label: 'fault, and healing' }],
+    marks: [{ from: fromMs / 1000, to: toMs / 1000, label: 'fault and recovery' }],
   };
 }
 
-/** When they came. */
+/** Returns successful replies per second, bucketed by completion time. */
 function answered(asked: readonly Operation[]): readonly Point[] {
   const answers = asked.filter(({ outcome }) => outcome === 'ok');
   return bySpan(
@@ -39,7 +39,9 @@ function answered(asked: readonly Operation[]): readonly Point[] {
   );
 }
 
-/** By the time when they were due, so that an outage shows where it was. */
+/**
+ * Returns p99 latency, bucketed by scheduled send time so that an outage appears when it happened.
+ */
 function waits(asked: readonly Operation[]): readonly Point[] {
   return bySpan(asked, ({ atMs }) => atMs, p99);
 }

@@ -1,6 +1,6 @@
 /**
- * What clients do while a ring suffers. Each workload has few keys, so that its clients meet on
- * them; each client speaks to one node and asks one thing after the other.
+ * Client workloads for the fault suite. Each uses few keys, so that its clients contend. A client
+ * connects to one node and runs one operation at a time.
  */
 import type { Connection } from '../../support/steady-load.ts';
 import { pick } from '../trial.ts';
@@ -14,14 +14,14 @@ export interface Turn {
   readonly node: number;
   readonly connection: Connection;
   readonly key: string;
-  /** A text that no other turn has. */
+  /** A string unique to this step, used as the value to write. */
   readonly name: string;
 }
 
 export interface Workload {
   readonly name: string;
   readonly keysCount: number;
-  /** All that is there, as a read of the history. */
+  /** Reads the key's entire contents and records the read in the history. */
   read(turn: Turn): Promise<Operation>;
   run(turn: Turn): Promise<unknown>;
 }
@@ -107,7 +107,7 @@ export const workloads: readonly Workload[] = [
   },
 ];
 
-/** `key`: `workload:...`; keys of none of them are strings. */
+/** Reads a key using the workload named by its prefix. Keys with any other prefix are strings. */
 export function readWhole(turn: Turn): Promise<Operation> {
   const name = turn.key.slice(0, turn.key.indexOf(':'));
   const read = workloads.find((workload) => workload.name === name)?.read ?? get;
@@ -146,16 +146,19 @@ function add({ journal, node, connection, key, name }: Turn): Promise<Operation>
 
 function remove(turn: Turn, item: string): Promise<Operation> {
   const { journal, node, connection, key } = turn;
-  // One that has found nothing has changed nothing.
+  // An SREM that finds no member is recorded as a no-op.
   const ask = async (): Promise<string[]> =>
     (await connection.call('SREM', key, item)) === 1 ? [item] : [];
   return journal.note({ node, action: 'write', key, value: '', seen: [item] }, ask);
 }
 
-/** Takes one item out; none: there was none. */
+/** Pops one item. Returns an empty array if the queue is empty. */
 type Take = (turn: Turn) => Promise<readonly string[]>;
 
-/** `push`: the command, and what is between the key and the item. */
+/**
+ * Pushes or pops at random. The second parameter is the push command, followed by any arguments
+ * that go between the key and the item.
+ */
 function fillOrEmpty(
   turn: Turn,
   [push = '', ...between]: readonly string[],
@@ -176,7 +179,10 @@ function popBy(pop: string): Take {
 
 type Entry = readonly [id: string, fields: readonly [name: string, item: string]];
 
-/** Of several clients that see the same entry one removes it. */
+/**
+ * Pops the oldest stream entry. If several clients read the same entry, only the client whose XDEL
+ * succeeds gets it.
+ */
 async function oldestEntry({ connection, key }: Turn): Promise<readonly string[]> {
   const found = (await connection.call('XRANGE', key, '-', '+', 'COUNT', '1')) as readonly Entry[];
   const [entry] = found;
@@ -211,7 +217,9 @@ function refresh({ journal, node, connection, key, name }: Turn): Promise<Operat
   return journal.note({ node, action: 'write', key, value: name }, ask);
 }
 
-/** One node owns them all, so that transfers between them are whole. */
+/**
+ * Returns the account keys of a bank. They share a hash tag, so transfers between them are atomic.
+ */
 function accountsOf(key: string): string[] {
   return ['a', 'b', 'c'].map((name) => `{${key}}${name}`);
 }
@@ -229,13 +237,13 @@ function balances({ journal, node, connection, key }: Turn): Promise<Operation> 
 const transferScript = `redis.call('DECRBY', KEYS[1], ARGV[1])
 redis.call('INCRBY', KEYS[2], ARGV[1])`;
 
-/** From one account to another, by a transaction or a script. */
+/** Moves a random amount between two accounts, using either MULTI/EXEC or a script. */
 function transfer({ journal, node, connection, key, name }: Turn): Promise<Operation> {
   const from = pick(accountsOf(key));
   const to = pick(accountsOf(key).filter((other) => other !== from));
   const amount = `${1 + Math.floor(Math.random() * 100)}`;
   const commands = [['MULTI'], ['DECRBY', from, amount], ['INCRBY', to, amount], ['EXEC']] as const;
-  // Sent together, so that a connection that breaks takes all of them with it.
+  // Pipeline the transaction, so that a dropped connection fails all of its commands.
   const ask = (): Promise<unknown> =>
     Math.random() < 0.5
       ? Promise.all(commands.map(([command, ...args]) => connection.call(command, ...args)))
