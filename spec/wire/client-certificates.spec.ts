@@ -12,7 +12,7 @@ import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server
 
 const pathOf = (name: string): string => join(root, 'spec/support/certificates/clients', name);
 const read = (name: string): string => readFileSync(pathOf(name), 'utf8');
-/** From `openssl x509 -hash`. */
+/** The subject-hash file name of root.crt, from `openssl x509 -hash`. */
 const rootLink = 'dcaaf7f0.0';
 const defaults = {
   'tls-cert-file': pathOf('../server.crt'),
@@ -59,7 +59,7 @@ describe('TLS client certificates', () => {
   const set = async (settings: Record<string, string | Buffer>) =>
     expect(await trySet(settings)).to.equal('OK');
 
-  /** The user of a client with that certificate, or "refused". */
+  /** Connects with the named certificate and returns the reply to ACL WHOAMI, or "refused". */
   function whoAmI(name?: string, options: ConnectionOptions = {}): Promise<string> {
     const identity = name && { cert: read(`${name}.crt`), key: read('client.key') };
     const socket = connect({

@@ -1,4 +1,4 @@
-/** The ring as a Redis Cluster: unmodified cluster clients and tools with their defaults. */
+/** Tests Redis Cluster mode with stock cluster clients and tools in their default configuration. */
 import { expect } from 'chai';
 import { Cluster, type Redis } from 'ioredis';
 import { createCluster } from 'redis';
@@ -19,7 +19,7 @@ function keysOf(prefix: string): string[] {
   return Array.from({ length: keysCount }, (_, index) => `${prefix}:${index}`);
 }
 
-describe('a ring that shows itself as a Redis Cluster', () => {
+describe('a ring in Redis Cluster mode', () => {
   const ring = useRing({ nodes: 3, directives: ['--cluster-enabled', 'yes'] });
   const seed = () => ({ host: '127.0.0.1', port: ring().node(0).port });
 
@@ -44,7 +44,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
       return found;
     }
 
-    it('writes and reads, knows every node as a master, and reads from replicas', async () => {
+    it('writes and reads keys, discovers every node as a master, and reads from replicas', async () => {
       const keys = keysOf('i');
       expect(await Promise.all(keys.map((key) => cluster.set(key, key)))).to.deep.equal(
         keys.map(() => 'OK'),
@@ -56,7 +56,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
       reader.disconnect();
     });
 
-    it('runs commands on keys of several slots, and pipelines and transactions of one', async () => {
+    it('runs cross-slot commands, and single-slot pipelines and transactions', async () => {
       expect(await cluster.mset('a', '1', 'b', '2', 'c', '3')).to.equal('OK');
       expect(await cluster.mget('a', 'b', 'c')).to.deep.equal(['1', '2', '3']);
       expect(await cluster.del('a', 'b', 'c')).to.equal(3);
@@ -72,7 +72,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
       ]);
     });
 
-    it('runs functions, which clients load, delete and restore on all masters', async () => {
+    it('loads, calls, deletes and restores a function library on all masters', async () => {
       const code = `#!lua name=lib
         redis.register_function('put', function(keys, args)
           return redis.call('SET', keys[1], args[1])
@@ -99,7 +99,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
       expect(await called()).to.deep.equal(done);
     });
 
-    it('finds each key once by scanning, listing and counting on all masters', async () => {
+    it('finds each key exactly once with SCAN, KEYS and DBSIZE across all masters', async () => {
       const keys = keysOf('s').sort();
       await Promise.all(keys.map((key) => cluster.set(key, key)));
       expect((await onMasters(scanned)).flat().sort()).to.deep.equal(keys);
@@ -123,7 +123,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
 
   describe('node-redis cluster', () => {
     for (const useReplicas of [false, true]) {
-      it(`writes, reads and scans ${useReplicas ? 'with' : 'without'} replicas`, async () => {
+      it(`writes, reads and scans keys ${useReplicas ? 'with' : 'without'} replica reads`, async () => {
         const url = `redis://127.0.0.1:${seed().port}`;
         const cluster = createCluster({ rootNodes: [{ url }], useReplicas });
         cluster.on('error', () => {});
@@ -143,7 +143,7 @@ describe('a ring that shows itself as a Redis Cluster', () => {
   });
 
   describeWith('python3-redis', 'redis-py RedisCluster', () => {
-    it('writes, reads, scans and counts', async () => {
+    it('writes, reads, scans and deletes keys across the cluster', async () => {
       const script = `
 from redis.cluster import RedisCluster
 for replicas in (False, True):
@@ -163,7 +163,7 @@ for replicas in (False, True):
   });
 
   describeWith('redis-cli', 'redis-cli', () => {
-    /** As in a terminal without them: redis-cli paints whatever its output is. */
+    /** Matches ANSI colour codes, which redis-cli prints even when its output is not a terminal. */
     const colours = new RegExp(`${String.fromCharCode(27)}\\[[0-9;]*m`, 'g');
 
     async function printed(...args: readonly string[]): Promise<string> {
@@ -174,7 +174,7 @@ for replicas in (False, True):
 
     const address = () => `127.0.0.1:${seed().port}`;
 
-    it('-c is never sent on', async () => {
+    it('-c is never redirected to another node', async () => {
       for (const { port } of ring().nodes) {
         for (const key of ['x', 'y', 'z']) {
           expect(await printed('-c', '-p', `${port}`, 'SET', key, key)).to.equal('OK\n');
@@ -183,7 +183,7 @@ for replicas in (False, True):
       expect(await printed('-c', '-p', `${seed().port}`, 'GET', 'z')).to.equal('z\n');
     });
 
-    it('--cluster check finds all slots covered, and all nodes of one mind', async () => {
+    it('--cluster check reports that all slots are covered and all nodes agree', async () => {
       const text = await printed('--cluster', 'check', address());
       expect(text).to.include('[OK] All nodes agree about slots configuration.');
       expect(text).to.include('[OK] All 16384 slots covered.');
@@ -199,14 +199,14 @@ for replicas in (False, True):
       );
     });
 
-    it('--cluster call asks every node', async () => {
+    it('--cluster call runs the command on every node', async () => {
       const text = await printed('--cluster', 'call', address(), 'PING');
       for (const { port } of ring().nodes) expect(text).to.include(`127.0.0.1:${port}: PONG`);
     });
   });
 
   describeWith('redis-benchmark', 'redis-benchmark --cluster', () => {
-    it('runs without an error', async () => {
+    it('benchmarks SET, GET and INCR without errors', async () => {
       const size = ['-n', '2000', '-c', '10', '-r', '1000', '-t', 'set,get,incr', '--csv'];
       const args = ['--cluster', '-p', `${seed().port}`, ...size];
       const { code, stdout, stderr } = await run('redis-benchmark', args);
@@ -216,7 +216,7 @@ for replicas in (False, True):
     });
   });
 
-  it('moves on from a node that is dead, and returns to it', async () => {
+  it('reassigns the slots of a dead node and gives them back when it restarts', async () => {
     const dead = ring().node(2);
     const mastersAt = async (at: number): Promise<Set<unknown>> => {
       const rows = await ring().node(at).client.cluster('SLOTS');
@@ -228,7 +228,10 @@ for replicas in (False, True):
     await dead.kill('SIGKILL');
     for (const at of [0, 1]) {
       const node = ring().node(at);
-      await until(`${node.name} has moved on`, async () => (await mastersAt(at)).size === 2);
+      await until(
+        `${node.name} has reassigned the slots`,
+        async () => (await mastersAt(at)).size === 2,
+      );
       expect(await node.client.cluster('INFO')).to.include('cluster_state:ok');
       expect(await node.client.cluster('NODES')).to.match(
         new RegExp(`:${dead.port}@\\d+ master,fail - 0 0 \\d+ disconnected\n`),
@@ -238,13 +241,19 @@ for replicas in (False, True):
     expect(rest.flat().sort()).to.deep.equal(keys.sort());
     await ring().restart(2);
     for (const [at, node] of ring().nodes.entries()) {
-      await until('it is a master again', async () => (await mastersAt(at)).size === 3);
-      await until('it is asked again', async () => (await node.info('members_up')) === '3');
+      await until(
+        'the restarted node is a master again',
+        async () => (await mastersAt(at)).size === 3,
+      );
+      await until('all members are up', async () => (await node.info('members_up')) === '3');
     }
   });
 });
 
-/** Of a cluster of one node that has all the slots; ids, ports and times are each one's own. */
+/**
+ * Commands for a single-node cluster that owns all slots. Ids, ports and times are masked before
+ * comparing.
+ */
 const dialogue = `
 CLUSTER SLOTS
 CLUSTER SHARDS
@@ -295,51 +304,55 @@ FUNCTION DELETE one
 FUNCTION DELETE one
 `;
 
-describeWith('redis-server', 'a node alone as a Redis Cluster, beside redis-server', () => {
-  const announcedPort = 7123;
-  let redis: RealRedis;
-  let server: ServerProcess;
-  before(async () => {
-    const cluster = ['--cluster-enabled', 'yes'];
-    redis = await RealRedis.start(...cluster, '--cluster-announce-ip', '127.0.0.1');
-    server = await ServerProcess.start(...cluster, '--announce-port', String(announcedPort));
-    await transcribe(redis.port, 2, 'CLUSTER ADDSLOTSRANGE 0 16383');
-    await until('the cluster is ready', async () =>
-      (await transcribe(redis.port, 2, 'CLUSTER INFO')).join().includes('cluster_state:ok'),
-    );
-  });
-  after(async () => {
-    await redis?.remove();
-    await server?.remove();
-  });
-  beforeEach(async () => {
-    for (const { port } of [redis, server]) await transcribe(port, 2, 'FLUSHALL');
-  });
-
-  const alike = (entries: readonly string[], port: number): string[] =>
-    entries.map((entry) =>
-      entry
-        .replace(/(?<![0-9a-f])[0-9a-f]{40}(?![0-9a-f])/g, 'ID')
-        .replace(/@\d+/, '@BUS')
-        .replaceAll(String(port), 'PORT')
-        .replace(/\$\d+\\r\\nID (\S+) (\S+) - \d+ \d+ \d+/, 'NODE $1 $2')
-        .replace(/=\d+\\r\\ntxt:ID (\S+) (\S+) - \d+ \d+ \d+/, 'NODE $1 $2'),
-    );
-
-  for (const protocol of [2, 3] satisfies Protocol[]) {
-    it(`answers the same bytes in RESP${protocol}`, async () => {
-      const theirs = alike(await transcribe(redis.port, protocol, dialogue), redis.port);
-      const ours = alike(await transcribe(server.port, protocol, dialogue), announcedPort);
-      expect(ours).to.deep.equal(theirs);
+describeWith(
+  'redis-server',
+  'a single node in Redis Cluster mode, compared with redis-server',
+  () => {
+    const announcedPort = 7123;
+    let redis: RealRedis;
+    let server: ServerProcess;
+    before(async () => {
+      const cluster = ['--cluster-enabled', 'yes'];
+      redis = await RealRedis.start(...cluster, '--cluster-announce-ip', '127.0.0.1');
+      server = await ServerProcess.start(...cluster, '--announce-port', String(announcedPort));
+      await transcribe(redis.port, 2, 'CLUSTER ADDSLOTSRANGE 0 16383');
+      await until('the cluster is ready', async () =>
+        (await transcribe(redis.port, 2, 'CLUSTER INFO')).join().includes('cluster_state:ok'),
+      );
     });
-  }
+    after(async () => {
+      await redis?.remove();
+      await server?.remove();
+    });
+    beforeEach(async () => {
+      for (const { port } of [redis, server]) await transcribe(port, 2, 'FLUSHALL');
+    });
 
-  it('has the fields of CLUSTER INFO that do not count messages', async () => {
-    const fieldsOf = async (port: number): Promise<string[]> => {
-      const text = (await transcribe(port, 2, 'CLUSTER INFO')).join();
-      const lines = text.match(/(?:cluster|total)_\w+:\w+/g) ?? [];
-      return lines.filter((line) => !/messages|epoch/.test(line));
-    };
-    expect(await fieldsOf(server.port)).to.deep.equal(await fieldsOf(redis.port));
-  });
-});
+    const alike = (entries: readonly string[], port: number): string[] =>
+      entries.map((entry) =>
+        entry
+          .replace(/(?<![0-9a-f])[0-9a-f]{40}(?![0-9a-f])/g, 'ID')
+          .replace(/@\d+/, '@BUS')
+          .replaceAll(String(port), 'PORT')
+          .replace(/\$\d+\\r\\nID (\S+) (\S+) - \d+ \d+ \d+/, 'NODE $1 $2')
+          .replace(/=\d+\\r\\ntxt:ID (\S+) (\S+) - \d+ \d+ \d+/, 'NODE $1 $2'),
+      );
+
+    for (const protocol of [2, 3] satisfies Protocol[]) {
+      it(`returns byte-identical replies in RESP${protocol}`, async () => {
+        const theirs = alike(await transcribe(redis.port, protocol, dialogue), redis.port);
+        const ours = alike(await transcribe(server.port, protocol, dialogue), announcedPort);
+        expect(ours).to.deep.equal(theirs);
+      });
+    }
+
+    it('reports the same CLUSTER INFO fields, apart from message counters and epochs', async () => {
+      const fieldsOf = async (port: number): Promise<string[]> => {
+        const text = (await transcribe(port, 2, 'CLUSTER INFO')).join();
+        const lines = text.match(/(?:cluster|total)_\w+:\w+/g) ?? [];
+        return lines.filter((line) => !/messages|epoch/.test(line));
+      };
+      expect(await fieldsOf(server.port)).to.deep.equal(await fieldsOf(redis.port));
+    });
+  },
+);

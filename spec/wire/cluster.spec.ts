@@ -1,4 +1,6 @@
-/** `npm run cluster` as its user meets it: the built entry, three processes, Ctrl-C. */
+/**
+ * End-to-end tests of `npm run cluster`: starting three built nodes and stopping them with Ctrl-C.
+ */
 import { rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
@@ -20,12 +22,12 @@ function start(...args: readonly string[]): Child {
 }
 
 /**
- * The answer once there is one, as a client gets it: what was refused has certainly not happened,
- * and is sent again. With one node of three dead, a moment's silence of another is enough for it.
+ * Retries a request until it succeeds, as a client would; a rejected request was not applied. With
+ * one of three nodes dead, a brief stall of another is enough to cause a rejection.
  */
 async function answerTo<T>(send: () => Promise<T>): Promise<T> {
   const answers: T[] = [];
-  await until('an answer', async () => answers.push(await send()) > 0);
+  await until('the request succeeds', async () => answers.push(await send()) > 0);
   return answers[0] as T;
 }
 
@@ -56,7 +58,7 @@ describe('npm run cluster', () => {
   const connect = (index: number): Redis =>
     new Redis({ port: port + index, password: 'a b', lazyConnect: true });
 
-  it('starts a ring that takes every key at every node, and stops it without a trace', async () => {
+  it('starts a ring that serves every key on every node, and stops all processes on SIGINT', async () => {
     const cluster = start(...line);
     await cluster.said(/^ready: .*\n(?: {2}.*\n){5}/m);
     const pids = pidsIn(cluster.stdout);
@@ -76,7 +78,7 @@ describe('npm run cluster', () => {
     expect(cluster.stdout).to.match(/^\d\d:\d\d:\d\d\.\d{3} notice {2}n2 {2}stopped cleanly$/m);
   });
 
-  it('goes on with the same ring, and without the node that dies', async () => {
+  it('restarts the existing ring and keeps running when one node dies', async () => {
     const cluster = start(...line);
     await cluster.said(/^ready: .*\n(?: {2}.*\n){5}/m);
     const pids = pidsIn(cluster.stdout);
@@ -92,7 +94,7 @@ describe('npm run cluster', () => {
     expect(pids.some(isAlive)).to.equal(false);
   });
 
-  it('starts one whose default user may do nothing', async () => {
+  it('starts a ring whose default user is disabled', async () => {
     const cluster = start(...line, '--user', 'default off', '--user', 'app on >x +@all');
     await cluster.said(/^ready: /m);
     const app = new Redis({ port, username: 'app', password: 'x' });
@@ -101,7 +103,7 @@ describe('npm run cluster', () => {
     expect((await cluster.kill('SIGINT')).code).to.equal(0);
   });
 
-  it('says in one line why it cannot start', async () => {
+  it('exits with a one-line error when it cannot start', async () => {
     const busy = await listening(port + 1);
     const lines: readonly (readonly [readonly string[], RegExp])[] = [
       [[], /^cluster: how many nodes\? .*\n$/],

@@ -1,4 +1,4 @@
-/** Hashes and sets with the clients of applications: commands, MULTI and scripts. */
+/** Tests hashes and sets through ioredis and node-redis, including MULTI and scripts. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -19,7 +19,7 @@ describe('hashes and sets', () => {
       });
       afterEach(() => redis.disconnect());
 
-      it('keep an object', async () => {
+      it('store and update an object as a hash', async () => {
         expect(await redis.hset('user', { name: 'Ann', visits: 1, photo: '' })).to.equal(3);
         expect(await redis.hgetall('user')).to.deep.equal({ name: 'Ann', visits: '1', photo: '' });
         expect(await redis.hincrby('user', 'visits', 2)).to.equal(3);
@@ -33,7 +33,7 @@ describe('hashes and sets', () => {
         expect(await redis.hgetBuffer('user', 'photo')).to.deep.equal(photo);
       });
 
-      it('do the algebra of sets', async () => {
+      it('compute set intersections, unions and differences', async () => {
         expect(await redis.sadd('a', 'x', 'y', 'z')).to.equal(3);
         await redis.sadd('b', 'y', 'z', '1');
         expect(sorted(await redis.smembers('a'))).to.deep.equal(['x', 'y', 'z']);
@@ -46,7 +46,7 @@ describe('hashes and sets', () => {
         expect(await redis.exists('c')).to.equal(0);
       });
 
-      it('change together in MULTI and in scripts', async () => {
+      it('can be updated together in MULTI and in scripts', async () => {
         const replies = await redis
           .multi()
           .hset('h', 'f', '1')
@@ -72,7 +72,7 @@ describe('hashes and sets', () => {
         expect(await redis.exists('s')).to.equal(0);
       });
 
-      it('are scanned whole', async () => {
+      it('return every element through SSCAN and HSCAN', async () => {
         await redis.sadd('s', many);
         await redis.hset('h', Object.fromEntries(many.map((name) => [name, 'v'])));
         const members: string[] = [];
@@ -95,7 +95,7 @@ describe('hashes and sets', () => {
       });
       afterEach(() => redis.destroy());
 
-      it('keep an object', async () => {
+      it('store and update an object as a hash', async () => {
         expect(await redis.hSet('user', { name: 'Ann', visits: 1 })).to.equal(2);
         expect({ ...(await redis.hGetAll('user')) }).to.deep.equal({ name: 'Ann', visits: '1' });
         expect(await redis.hIncrBy('user', 'visits', 2)).to.equal(3);
@@ -106,7 +106,7 @@ describe('hashes and sets', () => {
         ]);
       });
 
-      it('do the algebra of sets', async () => {
+      it('compute set intersections and differences, and move members', async () => {
         await redis.sAdd('a', ['x', 'y', 'z']);
         await redis.sAdd('b', ['y', 'z']);
         expect(sorted(await redis.sMembers('a'))).to.deep.equal(['x', 'y', 'z']);
@@ -118,7 +118,7 @@ describe('hashes and sets', () => {
         expect(sorted(await redis.sPopCount('b', 9))).to.deep.equal(['x', 'y', 'z']);
       });
 
-      it('change together in MULTI and in scripts', async () => {
+      it('can be updated in MULTI and in scripts', async () => {
         const [, , fields, members] = await redis
           .multi()
           .hSet('h', 'f', '1')
@@ -132,7 +132,7 @@ describe('hashes and sets', () => {
         expect(await redis.eval(script, { keys: ['s'] })).to.equal(2);
       });
 
-      it('are scanned whole', async () => {
+      it('return every set member through SSCAN', async () => {
         await redis.sAdd('s', many);
         const members: string[] = [];
         for await (const page of redis.sScanIterator('s', { COUNT: 100 })) members.push(...page);

@@ -1,4 +1,4 @@
-/** The examples in `conf/`, as far as they run without Docker and systemd. */
+/** Tests the deployment examples in `conf/` as far as possible without Docker or systemd. */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -20,7 +20,7 @@ import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server
 const example = (name: string): string => readFileSync(join(root, 'conf', name), 'utf8');
 const ready = /ready to accept connections/;
 
-describe('the examples of conf/', () => {
+describe('the examples in conf/', () => {
   const children: Child[] = [];
 
   function spawn(args: readonly string[], prefix: readonly string[] = []): Child {
@@ -33,7 +33,7 @@ describe('the examples of conf/', () => {
     await Promise.all(children.splice(0).map((child) => child.kill('SIGTERM')));
   });
 
-  it('compose.yaml makes a ring of its three nodes', async () => {
+  it('compose.yaml configures three nodes that form a ring', async () => {
     const compose = example('compose.yaml');
     const first = await freePorts(3);
     const here = (text: string): string =>
@@ -63,7 +63,7 @@ describe('the examples of conf/', () => {
     await client.close();
   });
 
-  it('entrypoint.sh takes what compose files say to the images of Redis', () => {
+  it('entrypoint.sh accepts the same arguments as the Redis container image', () => {
     const dir = realpathSync(temporaryDirectory());
     mkdirSync(join(dir, 'data'));
     const conf = (name: string, text: string): string => {
@@ -115,7 +115,7 @@ describe('the examples of conf/', () => {
     }
   });
 
-  it('redynamo.service hears when clients are served, and when they no longer are', async () => {
+  it('redynamo.service notifies systemd when the server is ready and when it is stopping', async () => {
     const [, start = ''] = /^ExecStart=redynamo (.*)$/m.exec(example('redynamo.service')) ?? [];
     const dir = temporaryDirectory();
     const heard = join(dir, 'heard');

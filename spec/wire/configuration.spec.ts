@@ -1,4 +1,4 @@
-/** Configuration and data as they lie on people's disks, given to the built server. */
+/** Tests how the built server handles real-world configuration files and data directories. */
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -26,8 +26,8 @@ async function ask(
   return replies;
 }
 
-describe('a configuration', () => {
-  it('has passwords and a directory in any bytes', async () => {
+describe('the configuration', () => {
+  it('accepts a password and a directory name that are not valid UTF-8', async () => {
     const parent = temporaryDirectory();
     const file = join(parent, 'x.conf');
     writeFileSync(file, `requirepass "caf\\xe9"\ndir "${parent}/caf\\xe9"\n`);
@@ -42,7 +42,7 @@ describe('a configuration', () => {
     expect((await server.kill('SIGTERM')).code).to.equal(0);
   });
 
-  it('has them on the command line too', async () => {
+  it('accepts a non-UTF-8 password on the command line', async () => {
     const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const shell = 'exec "$@" --requirepass "$(printf "caf\\351")"';
     const server = spawnRedynamo(line, ['sh', '-c', shell, 'sh']);
@@ -51,7 +51,7 @@ describe('a configuration', () => {
     await server.kill('SIGTERM');
   });
 
-  it('comes from standard input too, and the command line wins', async () => {
+  it('can be read from standard input and overridden on the command line', async () => {
     const dir = temporaryDirectory();
     const line = ['-', '--port', '0', '--bind', '127.0.0.1', '--dir', dir, '--timeout 9'];
     const server = spawnRedynamo(line, [], undefined, 'timeout 5\nmaxclients 7\n');
@@ -63,7 +63,7 @@ describe('a configuration', () => {
 });
 
 describe('a relative logfile or pidfile', () => {
-  it('lies in dir, as with Redis, which stays closed to others', async () => {
+  it('is resolved against dir, as in Redis, and dir keeps mode 0700', async () => {
     const parent = temporaryDirectory();
     const dir = join(parent, 'data');
     const file = join(parent, 'x.conf');
@@ -79,7 +79,7 @@ describe('a relative logfile or pidfile', () => {
 });
 
 describe('daemonize yes', () => {
-  it('ends the command when clients are served, or with the reason why not', async () => {
+  it('returns once the daemon accepts clients, or fails with its startup error', async () => {
     const dir = temporaryDirectory();
     const [pidfile, logfile] = [join(dir, 'pid'), join(dir, 'log')];
     const line = ['--port', '0', '--bind', '127.0.0.1', '--daemonize', 'yes', '--dir', dir];
@@ -99,8 +99,8 @@ describe('daemonize yes', () => {
   });
 });
 
-describe('a start', () => {
-  it('says that the data of a Redis is not loaded, and which keys no cluster client reaches', async () => {
+describe('startup', () => {
+  it('warns about an unloaded Redis dump, and about keys outside database 0 in cluster mode', async () => {
     const server = await ServerProcess.start();
     await ask(server.port, ['SELECT', '3'], ['SET', 'k', 'v']);
     await server.stop();
@@ -113,7 +113,7 @@ describe('a start', () => {
 });
 
 describeWith('redis-server', 'the directives of redis-server', () => {
-  it('are all known, with the values that it has by itself', async () => {
+  it('are all accepted with their Redis default values', async () => {
     const redis = await RealRedis.start();
     const [shown] = await ask(redis.port, ['CONFIG', 'GET', '*']);
     await redis.remove();

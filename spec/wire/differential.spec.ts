@@ -1,7 +1,7 @@
 /**
- * "Exactly as Redis": the same requests to redis-server 7 and to Redynamo, replies compared byte by
- * byte, in RESP2 and RESP3. What is meant to differ stands in one list with a reason each, and must
- * really differ.
+ * Differential tests: the same requests go to redis-server 7 and to Redynamo, and the replies are
+ * compared byte for byte in RESP2 and RESP3. Known differences are listed with their reasons in
+ * `meant-to-differ.ts`, and a test fails if one of them no longer differs.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -12,7 +12,7 @@ import { meantToDiffer } from './meant-to-differ.ts';
 import { randomDialogue } from './random-dialogue.ts';
 import { inputs, scenarios } from './scenarios.ts';
 
-describeWith('redis-server', 'Redynamo beside redis-server', () => {
+describeWith('redis-server', 'Redynamo compared with redis-server', () => {
   const server = useServer('--enable-debug-command', 'yes');
   const redis = useRedis();
   beforeEach(async () => {
@@ -20,7 +20,7 @@ describeWith('redis-server', 'Redynamo beside redis-server', () => {
   });
 
   for (const protocol of [2, 3] satisfies Protocol[]) {
-    describe(`answers the same bytes in RESP${protocol}`, () => {
+    describe(`returns byte-identical replies in RESP${protocol}`, () => {
       for (const [title, dialogue] of Object.entries(scenarios)) {
         it(title, async () => {
           const theirs = await transcribe(redis().port, protocol, dialogue);
@@ -28,14 +28,16 @@ describeWith('redis-server', 'Redynamo beside redis-server', () => {
           expect(without(ours)).to.deep.equal(without(theirs));
           for (const [index, entry] of ours.entries()) {
             if (reasonOf(entry))
-              expect(entry, 'meant to differ, and does not').to.not.equal(theirs[index]);
+              expect(entry, 'expected a known difference, but the replies match').to.not.equal(
+                theirs[index],
+              );
           }
         });
       }
     });
   }
 
-  describe('takes raw input in the same way', () => {
+  describe('handles raw protocol input identically', () => {
     for (const [title, input] of Object.entries(inputs)) {
       it(title, async () => {
         const theirs = await answerTo(redis().port, input);
@@ -44,7 +46,7 @@ describeWith('redis-server', 'Redynamo beside redis-server', () => {
     }
   });
 
-  it('has the INFO fields that clients look for, with the values that they match', async () => {
+  it('reports the INFO fields and values that client libraries depend on', async () => {
     const theirs = await infoOf(redis().port);
     const ours = await infoOf(server().port);
     for (const field of infoFields.split(/\s+/)) expect(ours.has(field), field).to.equal(true);
@@ -54,7 +56,7 @@ describeWith('redis-server', 'Redynamo beside redis-server', () => {
     expect(ours.get('run_id')).to.match(/^[0-9a-f]{40}$/);
   });
 
-  it('answers the same to random dialogues', async () => {
+  it('gives the same replies as Redis to random command sequences', async () => {
     await fc.assert(
       fc.asyncProperty(randomDialogue, fc.constantFrom<Protocol>(2, 3), async (lines, protocol) => {
         const dialogue = ['FLUSHALL', ...lines].join('\n');

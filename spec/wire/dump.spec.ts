@@ -15,7 +15,9 @@ const aboutStreams = [
 ];
 const many = Array.from({ length: 700 }, (_, at) => at);
 
-/** What makes the key `k`, and how it is read; in each encoding that Redis 7.0 has. */
+/**
+ * One case per Redis 7.0 encoding. The last command reads the key `k`, and the others create it.
+ */
 const keys: { readonly [title: string]: readonly (readonly (string | number)[])[] } = {
   'a string': [
     ['SET', 'k', 'hello'],
@@ -25,19 +27,19 @@ const keys: { readonly [title: string]: readonly (readonly (string | number)[])[
     ['SET', 'k', ''],
     ['GET', 'k'],
   ],
-  'an integer of 8 bits': [
+  'an 8-bit integer': [
     ['SET', 'k', '-100'],
     ['GET', 'k'],
   ],
-  'an integer of 16 bits': [
+  'a 16-bit integer': [
     ['SET', 'k', '30000'],
     ['GET', 'k'],
   ],
-  'an integer of 32 bits': [
+  'a 32-bit integer': [
     ['SET', 'k', '-2147483648'],
     ['GET', 'k'],
   ],
-  'an integer of 64 bits': [
+  'a 64-bit integer': [
     ['SET', 'k', '9223372036854775807'],
     ['GET', 'k'],
   ],
@@ -53,11 +55,11 @@ const keys: { readonly [title: string]: readonly (readonly (string | number)[])[
     ['SETBIT', 'k', 8_000_000, 1],
     ['GET', 'k'],
   ],
-  'a short hash': [
+  'a small hash': [
     ['HSET', 'k', 'a', 1, 'b', -5000, '', long.slice(0, 60), 'n', 2 ** 40],
     ['HGETALL', 'k'],
   ],
-  'a long hash': [
+  'a large hash': [
     ['HSET', 'k', ...many.flatMap((at) => [`f${at}`, at])],
     ['HLEN', 'k'],
   ],
@@ -65,23 +67,23 @@ const keys: { readonly [title: string]: readonly (readonly (string | number)[])[
     ['HSET', 'k', 'a', long, 'b', ''],
     ['HGETALL', 'k'],
   ],
-  'a set of short integers': [
+  'a set of 16-bit integers': [
     ['SADD', 'k', 3, 1, -2],
     ['SMEMBERS', 'k'],
   ],
-  'a set of longer integers': [
+  'a set of 32-bit integers': [
     ['SADD', 'k', 70_000, 1],
     ['SMEMBERS', 'k'],
   ],
-  'a set of the longest integers': [
+  'a set of 64-bit integers': [
     ['SADD', 'k', '-9223372036854775808', 1],
     ['SMEMBERS', 'k'],
   ],
-  'a set of texts': [
+  'a set of strings': [
     ['SADD', 'k', 'one'],
     ['SMEMBERS', 'k'],
   ],
-  'a long set': [
+  'a large set': [
     ['SADD', 'k', ...many.map((at) => `m${at}`)],
     ['SCARD', 'k'],
   ],
@@ -93,15 +95,15 @@ const keys: { readonly [title: string]: readonly (readonly (string | number)[])[
     ['LPUSH', 'k', ...many, ...many.map(() => long)],
     ['LRANGE', 'k', 0, -1],
   ],
-  'a list with an item of its own node': [
+  'a list with an element that fills a quicklist node': [
     ['RPUSH', 'k', 'a', long.repeat(20), 'b'],
     ['LRANGE', 'k', 0, -1],
   ],
-  'a short sorted set': [
+  'a small sorted set': [
     ['ZADD', 'k', '-inf', 'a', '1.5', 'b', '3', 'c', 'inf', 'd', '1e300', 'e', '3', 'bb'],
     ['ZRANGE', 'k', 0, -1, 'WITHSCORES'],
   ],
-  'a long sorted set': [
+  'a large sorted set': [
     ['ZADD', 'k', ...many.flatMap((at) => [at / 7, `m${at}`])],
     ['ZRANGE', 'k', 0, -1, 'WITHSCORES'],
   ],
@@ -138,7 +140,7 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
   after(() => Promise.all([theirs?.close(), ours?.close()]));
 
   for (const [title, commands] of Object.entries(keys)) {
-    it(`moves ${title}`, async () => {
+    it(`round-trips ${title} through DUMP and RESTORE`, async () => {
       await theirs.command('FLUSHALL');
       await ours.command('FLUSHALL');
       for (const command of commands.slice(0, -1)) await theirs.command(...command);
@@ -169,7 +171,7 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
     });
   }
 
-  it('takes what redis-server sends by MIGRATE, with its time to live', async () => {
+  it('accepts keys and their TTLs from MIGRATE on redis-server', async () => {
     await ours.command('FLUSHALL');
     await theirs.command('FLUSHALL');
     await theirs.command('HSET', 'k', 'a', 1);
@@ -181,11 +183,11 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
     expect(await ours.command('TTL', 's')).to.be.within(900, 1000);
   });
 
-  /** Dumps as older Redis wrote them: redis-server 7 reads them, too. */
+  /** Payloads in the encodings of older Redis versions, which redis-server 7 also accepts. */
   const fields = ['a', '1', 'long', 'x'.repeat(250)] as const;
   const old: readonly (readonly [string, Buffer, readonly string[]])[] = [
     [
-      'a zipmap',
+      'a hash encoded as a zipmap',
       payload(
         9,
         string(
@@ -197,11 +199,15 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
       ),
       ['HGETALL', 'k'],
     ],
-    ['a ziplist of fields', payload(13, string(ziplist(...fields))), ['HGETALL', 'k']],
-    ['a ziplist of scores', payload(12, string(ziplist('a', 1, 'b', '1.5'))), scores],
-    ['scores as text', payload(3, Buffer.from('\x02\x01a\x031.5\x01b\xff', 'latin1')), scores],
+    ['a hash encoded as a ziplist', payload(13, string(ziplist(...fields))), ['HGETALL', 'k']],
+    ['a sorted set encoded as a ziplist', payload(12, string(ziplist('a', 1, 'b', '1.5'))), scores],
     [
-      'a ziplist of items',
+      'a sorted set with scores stored as text',
+      payload(3, Buffer.from('\x02\x01a\x031.5\x01b\xff', 'latin1')),
+      scores,
+    ],
+    [
+      'a list encoded as a ziplist',
       payload(
         10,
         string(
@@ -219,13 +225,13 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
       ['LRANGE', 'k', '0', '-1'],
     ],
     [
-      'groups that did not count what they read',
+      'consumer groups without an entries-read counter',
       payload(15, oldStream()),
       ['XINFO', 'GROUPS', 'k'],
     ],
   ];
   for (const [title, dump, read] of old) {
-    it(`reads ${title}`, async () => {
+    it(`restores ${title}`, async () => {
       const answers: string[] = [];
       for (const client of [theirs, ours]) {
         await client.command('FLUSHALL');
@@ -237,7 +243,10 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
   }
 });
 
-/** With entries 1-1 to 1-3, and groups that have come to 0-0, 1-1, 1-2, 1-3 and 2-0. */
+/**
+ * Builds an old-format stream with entries 1-1 to 1-3, and groups whose last delivered IDs are 0-0,
+ * 1-1, 1-2, 1-3 and 2-0.
+ */
 function oldStream(): Buffer {
   const entries = new ListpackWriter().integer(3).integer(0).integer(1).string(Buffer.from('a'));
   entries.integer(0);
@@ -252,7 +261,7 @@ function oldStream(): Buffer {
   return Buffer.concat([Buffer.of(1), string(first), string(entries.done()), rest]);
 }
 
-/** `name`: of the library; its functions register themselves under the others. */
+/** Returns the source of a library whose functions all return the library's name. */
 function library(name: string, ...functions: readonly string[]): string {
   const filler = '-- what makes Redis compress it'.repeat(5);
   const lines = functions.map(
@@ -261,7 +270,7 @@ function library(name: string, ...functions: readonly string[]): string {
   return [`#!lua name=${name}`, filler, ...lines].join('\n');
 }
 
-describeWith('redis-server', 'dumps of function libraries', () => {
+describeWith('redis-server', 'FUNCTION DUMP and FUNCTION RESTORE', () => {
   const redis = useRedis();
   const server = useServer();
   let theirs: RawClient;
@@ -281,7 +290,7 @@ describeWith('redis-server', 'dumps of function libraries', () => {
     for (const source of libraries) await client.command('FUNCTION', 'LOAD', source);
   };
 
-  it('go to redis-server and come back', async () => {
+  it('transfer libraries to and from redis-server', async () => {
     for (const [from, to] of [
       [ours, theirs],
       [theirs, ours],
@@ -299,7 +308,7 @@ describeWith('redis-server', 'dumps of function libraries', () => {
     }
   });
 
-  it('are restored beside what is there by the rules of Redis', async () => {
+  it('apply the APPEND, REPLACE and FLUSH policies to existing libraries as Redis does', async () => {
     await clear(theirs, library('one', 'a'), library('two', 'b'));
     const dump = bytesOf(await theirs.command('FUNCTION', 'DUMP'));
     await clear(theirs);
@@ -324,7 +333,7 @@ describeWith('redis-server', 'dumps of function libraries', () => {
   });
 });
 
-/** Without what counts memory or the time since. */
+/** Serializes a reply for comparison, omitting radix tree statistics and idle times. */
 function alike(reply: RawReply): string {
   if (reply instanceof Error) return reply.message;
   return JSON.stringify(reply, shown).replaceAll(/"(radix-tree-(keys|nodes)|idle)",\d+/g, '');
@@ -341,13 +350,13 @@ function bytesOf(reply: RawReply): Buffer {
 }
 
 const { raw } = String;
-/** The string `v`, and the hash `a 1`. */
+/** DUMP payloads of the string `v` and of the hash `a 1`. */
 const v = raw`"\x00\x01\x76\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce"`;
 const hash = raw`"\x04\x01\x01\x61\xc0\x01\x0a\x00\x40\x91\x1a\x90\xcb\x07\x8b\x45"`;
 
 compareWithRedis('DUMP and RESTORE', {
   scenarios: {
-    'strings, and what is missing': raw`
+    'DUMP of strings and missing keys': raw`
       DUMP missing
       SET a v
       DUMP a
@@ -364,7 +373,7 @@ compareWithRedis('DUMP and RESTORE', {
       GET b
       EXEC
       EVAL "redis.call('hset', KEYS[1], 'x', 'y'); redis.call('restore', KEYS[2], 0, redis.call('dump', KEYS[1])); return redis.call('hgetall', KEYS[2])" 2 h i`,
-    'a stream with the highest count of entries': raw`
+    'RESTORE of a stream with the maximum entries-added counter': raw`
       RESTORE a 0 "\x13\x00\x00\x01\x00\x00\x00\x07\x01\x81\x7f\xff\xff\xff\xff\xff\xff\xff\x00\x0a\x00\x16\x50\x3c\x27\x01\x27\x71\x20"
       XLEN a`,
     'RESTORE with its options': raw`

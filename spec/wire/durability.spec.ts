@@ -1,6 +1,7 @@
 /**
- * What was acknowledged is there after kill -9, whatever the moment; and what a clean stop keeps.
- * Killing the process is no power cut: everysec must lose nothing either.
+ * Tests that acknowledged writes survive kill -9 at any moment, and that a clean stop preserves all
+ * state. A process kill is not a power failure, so `appendfsync everysec` must not lose writes
+ * either.
  */
 import { expect } from 'chai';
 import { encodeRequest, RawClient, type RawReply } from '../support/raw-client.ts';
@@ -12,7 +13,7 @@ const killsCount = 5;
 
 describe('durability', () => {
   for (const appendfsync of ['everysec', 'always']) {
-    it(`every acknowledged write is there after kill -9 (appendfsync ${appendfsync})`, async () => {
+    it(`keeps every acknowledged write after kill -9 (appendfsync ${appendfsync})`, async () => {
       const server = await ServerProcess.start('--appendfsync', appendfsync);
       const acknowledged = new Map<string, string>();
       for (let kill = 0; kill < killsCount; kill += 1) {
@@ -28,7 +29,7 @@ describe('durability', () => {
       await server.remove();
     });
 
-    it(`what was counted and deleted stays so through kill -9 (appendfsync ${appendfsync})`, async () => {
+    it(`keeps acknowledged increments and deletes after kill -9 (appendfsync ${appendfsync})`, async () => {
       const server = await ServerProcess.start('--appendfsync', appendfsync);
       let counted = 0;
       for (let kill = 0; kill < 3; kill += 1) {
@@ -50,7 +51,7 @@ describe('durability', () => {
     });
   }
 
-  it('elements that a client names are found at once after a restart', async () => {
+  it('returns correct results for single-element lookups immediately after a restart', async () => {
     const server = await ServerProcess.start();
     const first = await RawClient.connect(server.port);
     const kinds = [
@@ -64,7 +65,7 @@ describe('durability', () => {
       const [command = '', ...elements] = make;
       for (const look of looks) {
         for (const fate of ['kept', 'less', 'deleted', 'again', 'over', 'text']) {
-          // Each has a key of its own, so that none finds what another one has read.
+          // Use a separate key for each case, so that no case finds data cached by another.
           const key = `${look}:${fate}`;
           await first.command(command, key, ...elements);
           if (fate === 'less') await first.command(remove, key, 'b');
@@ -86,7 +87,7 @@ describe('durability', () => {
     await server.remove();
   });
 
-  it('a clean stop keeps counts, expiry times, siblings, and contexts that clients hold', async () => {
+  it('preserves key counts, expiry times, siblings and client contexts across a clean restart', async () => {
     const server = await ServerProcess.start();
     const first = await RawClient.connect(server.port);
     for (let n = 0; n < 100; n += 1) await first.command('SET', `k:${n}`, n);
@@ -121,7 +122,7 @@ describe('durability', () => {
     await server.remove();
   });
 
-  it('contexts from before a kill -9 supersede what they have seen, and nothing else', async () => {
+  it('lets a context issued before kill -9 supersede only the values it observed', async () => {
     const server = await ServerProcess.start();
     const first = await RawClient.connect(server.port);
     const context = text(await first.command('DYN.PUT', 'a', '', 'seen'));
@@ -138,7 +139,7 @@ describe('durability', () => {
   });
 });
 
-/** Pipelined SETs of new keys until the server dies; notes each that was acknowledged. */
+/** Pipelines SETs of new keys until the server dies, and records each acknowledged write. */
 async function write(port: number, name: string, acknowledged: Map<string, string>): Promise<void> {
   const client = await RawClient.connect(port);
   try {
@@ -154,7 +155,7 @@ async function write(port: number, name: string, acknowledged: Map<string, strin
   }
 }
 
-/** A key is set and deleted; then pipelined INCRs of one counter until the server dies. */
+/** Sets and deletes one key, then pipelines INCRs of a counter until the server dies. */
 async function count(port: number, onCount: (value: number) => void): Promise<void> {
   const client = await RawClient.connect(port);
   try {

@@ -1,9 +1,11 @@
-/** What Redis cannot show, over the wire: contexts, siblings, and a causal client without new code. */
+/**
+ * End-to-end tests of the DYN commands: causal contexts, siblings and automatic context tracking.
+ */
 import { expect } from 'chai';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { useServer } from '../support/server-process.ts';
 
-describe('DYN over the wire', () => {
+describe('DYN commands on a real server', () => {
   const server = useServer();
   let client: RawClient;
   beforeEach(async () => {
@@ -19,7 +21,7 @@ describe('DYN over the wire', () => {
     return { context: String(context), siblings };
   }
 
-  it('two writes that have seen the same make siblings; one that has seen both settles them', async () => {
+  it('two writes with the same context create siblings, and a write that saw both resolves them', async () => {
     await client.command('SET', 'a', '1');
     const { context, siblings } = await siblingsOf('a');
     expect(siblings).to.deep.equal(['1']);
@@ -32,7 +34,7 @@ describe('DYN over the wire', () => {
     expect((await siblingsOf('a')).siblings).to.deep.equal(['left+right']);
   });
 
-  it('a plain SET settles siblings, and DYN.DEL removes only what it has seen', async () => {
+  it('SET replaces all siblings, while DYN.DEL removes only those covered by its context', async () => {
     await client.command('DYN.PUT', 'a', '', 'one');
     const { context } = await siblingsOf('a');
     await client.command('DYN.PUT', 'a', '', 'two');
@@ -43,7 +45,7 @@ describe('DYN over the wire', () => {
     expect((await siblingsOf('a')).siblings).to.deep.equal(['plain']);
   });
 
-  it('a context of another key or db, or with one character changed, is refused and changes nothing', async () => {
+  it('DYN.PUT rejects a corrupted context, or one from another key or database, without writing', async () => {
     await client.command('SET', 'a', '1');
     await client.command('SET', 'b', '2');
     const { context } = await siblingsOf('a');
@@ -63,7 +65,7 @@ describe('DYN over the wire', () => {
     expect(await siblingsOf('a')).to.deep.equal({ context, siblings: ['1'] });
   });
 
-  it('contexts are compared and merged', async () => {
+  it('DYN.CONTEXT compares and merges causal contexts', async () => {
     const old = (await siblingsOf('a')).context;
     await client.command('SET', 'a', '1');
     const { context } = await siblingsOf('a');
@@ -73,7 +75,7 @@ describe('DYN over the wire', () => {
     expect(await client.command('DYN.CONTEXT', 'COMPARE', context, context)).to.equal('equal');
   });
 
-  it('TRACK turns two plain clients into causal ones: their conflict shows', async () => {
+  it('DYN.CONTEXT TRACK turns concurrent plain SETs into siblings', async () => {
     await client.command('SET', 'cart', 'empty');
     const others = [
       await RawClient.connect(server().port),
@@ -92,7 +94,7 @@ describe('DYN over the wire', () => {
     for (const other of others) await other.close();
   });
 
-  it('siblings beyond the limit are refused with the remedy', async () => {
+  it('DYN.PUT rejects a sibling beyond sibling-limit but accepts a write that resolves them', async () => {
     await client.command('CONFIG', 'SET', 'sibling-limit', '3');
     for (const value of ['1', '2', '3']) await client.command('DYN.PUT', 's', '', value);
     const refusal = await client.command('DYN.PUT', 's', '', '4');
@@ -104,7 +106,7 @@ describe('DYN over the wire', () => {
     await client.command('CONFIG', 'SET', 'sibling-limit', '100');
   });
 
-  it('the ring of one node, its owner and its quorum are shown', async () => {
+  it('a single node reports its ring status, key owners and quorum', async () => {
     expect(await client.command('DYN.QUORUM')).to.deep.equal(['r', 1, 'w', 1, 'n', 1]);
     const status = await client.command('DYN.RING', 'STATUS');
     expect(JSON.stringify(status)).to.match(/"version",1,"transition",0,"members"/);
@@ -117,7 +119,7 @@ describe('DYN over the wire', () => {
     expect(await client.command('INFO', 'dynamo')).to.match(/^# Dynamo\r\n(?:.*\r\n)*node_id:/i);
   });
 
-  it('an element shows its values without a context, also inside a transaction and a script', async () => {
+  it('DYN.GET FIELD returns values without a context, including in MULTI and scripts', async () => {
     await client.command('HSET', 'a', 'f', '1');
     const look = ['DYN.GET', 'a', 'FIELD', 'f'];
     expect(await client.command(...look)).to.deep.equal([null, ['1']]);
@@ -132,7 +134,7 @@ describe('DYN over the wire', () => {
     expect(await client.command('EVAL', script, '1', 'a')).to.deep.equal(['2']);
   });
 
-  it('collections have no siblings, but versions that change with their elements', async () => {
+  it('collections reject DYN.GET and DYN.PUT, and their DYN.VERSION changes with every update', async () => {
     await client.command('SET', 'a', '1');
     const { context } = await siblingsOf('a');
     const versions = new Set([await client.command('DYN.VERSION', 'a')]);
@@ -161,7 +163,7 @@ describe('DYN over the wire', () => {
     expect(versions.size).to.equal(6);
   });
 
-  it('a connection that tracks contexts has seen what its scripts have written', async () => {
+  it('context tracking covers the writes made by scripts on the same connection', async () => {
     const incr = "return redis.call('INCR', KEYS[1])";
     await client.command('DYN.CONTEXT', 'TRACK', 'ON');
     await client.command('SET', 'count', '1');
@@ -173,7 +175,7 @@ describe('DYN over the wire', () => {
     expect(await client.command('EXISTS', 'count')).to.equal(0);
   });
 
-  it('a tracking connection has seen nothing of a script that was ended', async () => {
+  it('context tracking ignores the reads of an aborted script', async () => {
     await client.command('DYN.CONTEXT', 'TRACK', 'ON');
     await client.command('SET', 'note', 'mine');
     await client.command('DYN.PUT', 'note', '', 'other');
@@ -187,7 +189,7 @@ describe('DYN over the wire', () => {
     expect((await siblingsOf('note')).siblings).to.deep.equal(['mine again', 'other']);
   });
 
-  it('a connection that tracks contexts replaces and deletes collections as any other', async () => {
+  it('a connection with context tracking can overwrite and delete collections', async () => {
     await client.command('DYN.CONTEXT', 'TRACK', 'ON');
     await client.command('SET', 'a', '1');
     await client.command('DEL', 'a');

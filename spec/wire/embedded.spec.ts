@@ -1,4 +1,4 @@
-/** The library: nodes inside this very process. */
+/** Tests the embedding API by running nodes inside the test process. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ async function failureOf(work: Promise<unknown>): Promise<unknown> {
   );
 }
 
-/** Prints the ports of two nodes, each in a process of its own. */
+/** A script that starts a node in each of two `node:cluster` workers and prints their ports. */
 const workers = `
 import cluster from 'node:cluster';
 
@@ -56,12 +56,12 @@ if (cluster.isPrimary) {
 }
 `;
 
-describe('a node inside another program', () => {
+describe('an embedded node', () => {
   afterEach(async () => {
     await Promise.all(nodes.splice(0).map((node) => node.stop()));
   });
 
-  it('ends a script at its time limit, and never one without a limit', async () => {
+  it('aborts a script at lua-time-limit, unless the limit is 0', async () => {
     const node = await begin({ 'lua-time-limit': 1 });
     const long = ['EVAL', 'for i = 1, 2e7 do end return 7', '0'];
     expect(String(await ask(node, ...long))).to.match(/ran for more than 1 ms: it was ended/);
@@ -69,7 +69,7 @@ describe('a node inside another program', () => {
     expect(await ask(node, ...long)).to.equal(7);
   });
 
-  it('serves beside others, and finds its data again', async () => {
+  it('is isolated from other nodes in the process and keeps its data across restarts', async () => {
     const dir = temporaryDirectory();
     const [one, two] = await Promise.all([begin({ dir }), begin()]);
     expect(await ask(one, 'SET', 'a', '1')).to.equal('OK');
@@ -78,7 +78,7 @@ describe('a node inside another program', () => {
     expect(await ask(await begin({ dir }), 'GET', 'a')).to.equal('1');
   });
 
-  it('forms a ring with others', async () => {
+  it('forms a ring with another embedded node', async () => {
     const one = await begin({ quorum: [3, 2, 2] });
     await ask(one, 'SET', 'a', '1');
     const two = await begin({ seeds: `127.0.0.1:${one.peerPort}` });
@@ -88,7 +88,7 @@ describe('a node inside another program', () => {
     expect(await ask(one, 'INFO', 'server')).to.include(`tcp_port:${one.port}\r\n`);
   });
 
-  it('takes the directives as a file has them', async () => {
+  it('accepts configuration directives as options', async () => {
     const node = await begin({ 'protected-mode': false, 'cache-bytes': '8mb', maxclients: 33 });
     const words = ['protected-mode', 'cache-bytes', 'maxclients'];
     expect(await ask(node, 'CONFIG', 'GET', ...words)).to.have.members([
@@ -96,7 +96,7 @@ describe('a node inside another program', () => {
     ]);
   });
 
-  it('takes several users', async () => {
+  it('accepts an array of ACL users', async () => {
     const user = ['default off', 'app on >secret ~* +@all'];
     const node = await begin({ user });
     expect(await ask(node, 'PING'))
@@ -105,7 +105,7 @@ describe('a node inside another program', () => {
     expect(await ask(node, 'AUTH', 'app', 'secret')).to.equal('OK');
   });
 
-  it('rejects what it cannot do and says why, and leaves nothing behind', async () => {
+  it('rejects invalid options with a clear error and releases the data directory', async () => {
     const dir = temporaryDirectory();
     const other = await begin();
     for (const [directives, line] of [
@@ -126,7 +126,7 @@ describe('a node inside another program', () => {
     expect(await ask(await begin({ dir }), 'PING')).to.equal('PONG');
   });
 
-  it('has its own time while the program has false timers and a false clock', async () => {
+  it('keeps real time when the host program installs fake timers', async () => {
     const node = await begin();
     const client = await RawClient.connect(node.port);
     await client.command('SET', 'a', '1', 'EX', '100');
@@ -143,7 +143,7 @@ describe('a node inside another program', () => {
     await client.close();
   });
 
-  it('answers as always where a test environment has a Uint8Array of its own', async () => {
+  it('works when a test environment replaces the global Uint8Array', async () => {
     const node = await begin();
     await ask(node, 'SET', 'a', '1');
     const { Uint8Array: trueArray } = globalThis;
@@ -156,7 +156,7 @@ describe('a node inside another program', () => {
     }
   });
 
-  it('has its clients for itself in each worker of a cluster', async () => {
+  it('listens on separate ports in each node:cluster worker', async () => {
     const file = join(temporaryDirectory(), 'workers.mjs');
     writeFileSync(file, workers);
     const exit = await run(process.execPath, [file]);
@@ -182,7 +182,7 @@ describe('a node inside another program', () => {
     }
   });
 
-  it('stops for SHUTDOWN, and the program goes on', async () => {
+  it('stops on SHUTDOWN without exiting the host process', async () => {
     const dir = temporaryDirectory();
     const node = await begin({ dir });
     const client = await RawClient.connect(node.port);
@@ -192,7 +192,7 @@ describe('a node inside another program', () => {
     await begin({ dir });
   });
 
-  it('changes nothing of the process, and logs where it is told to', async () => {
+  it('installs no process event handlers and logs to the configured file', async () => {
     const events = [
       'SIGTERM',
       'SIGINT',

@@ -1,4 +1,4 @@
-/** Every command on hashes, with its mistakes and limits. */
+/** Compares every hash command with redis-server, including errors and boundary values. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { line } from './random-dialogue.ts';
@@ -6,7 +6,7 @@ import { line } from './random-dialogue.ts';
 const { raw } = String;
 
 const scenarios = {
-  'HSET, HGET, HDEL and their kin': raw`
+  'HSET, HGET, HDEL and related commands': raw`
     HSET h f v
     HSET h f w
     HSET h f x g y g z
@@ -45,7 +45,7 @@ const scenarios = {
     HGET h "\x00\xff\r\n"
     HSTRLEN h "\x00\xff\r\n"
     HGETALL h`,
-  'wrong numbers of arguments': raw`
+  'hash commands with the wrong number of arguments': raw`
     HSET h
     HSET h f
     HSET h f v g
@@ -71,7 +71,7 @@ const scenarios = {
     SET s v
     HSET s f
     HSET s f v g`,
-  'keys of other types': raw`
+  'hash commands on keys of the wrong type': raw`
     SET s v
     SADD t x
     HSET s f v
@@ -106,7 +106,7 @@ const scenarios = {
     SET h v GET
     SET h v
     GET h`,
-  'the time to live of a hash': raw`
+  'the TTL of a hash across updates and deletes': raw`
     HSET h f v
     EXPIRE h 100
     HSET h g v
@@ -220,7 +220,7 @@ const scenarios = {
     HSCAN h x
     HSCAN h ""
     HSCAN h 18446744073709551616`,
-  'in transactions and scripts': raw`
+  'hash commands in transactions and scripts': raw`
     MULTI
     HSET h f 1
     HINCRBY h f 2
@@ -256,7 +256,7 @@ const pairs = fc
   .map((all) => all.flat());
 const fields = fc.array(field, { minLength: 1, maxLength: 4 });
 
-/** Fields that had to be read from the disk meanwhile come in the order of their names. */
+/** Field order is ignored, because fields reloaded from disk are returned in name order. */
 const random = fc.array(
   fc.oneof(
     { arbitrary: line(['HSET', key, pairs]), weight: 6 },

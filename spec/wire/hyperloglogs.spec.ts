@@ -1,4 +1,4 @@
-/** Sketches have the bytes of Redis, and count as it does. */
+/** Tests that HyperLogLogs have the same encoding and estimates as in Redis. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -45,13 +45,13 @@ const scenarios = {
     PFCOUNT t members
     EXEC
     PFCOUNT u`,
-  'counts of sketches that were written by hand': raw`
+  'PFCOUNT on hand-crafted HyperLogLog values': raw`
     PFADD m a
     SETRANGE m 8 "\xff\xff\xff\xff\xff\xff\xff\x7f"
     PFCOUNT m
     EVAL "redis.call('SET', 'e', 'HYLL' .. ('\\0'):rep(11) .. '\\128' .. ('\\255'):rep(12288))" 0
     PFCOUNT e e`,
-  'what is no sketch': raw`
+  'values that are not valid HyperLogLogs': raw`
     SET s v
     SET long "HYLL\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80"
     SET unknown "HYLL\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80\x7f\xff"
@@ -73,7 +73,7 @@ const scenarios = {
 };
 
 const key = fc.constantFrom('a', 'b', 'c');
-/** Copied before it is counted, because Redis writes the count into the string. */
+/** PFCOUNT runs on a copy of the key, because Redis caches the count inside the string. */
 const step = fc.oneof(
   line([
     'PFADD',
@@ -91,9 +91,9 @@ const random = fc
 
 compareWithRedis('HyperLogLogs', { scenarios, random });
 
-describeWith('redis-server', 'a HyperLogLog that grows', () => {
+describeWith('redis-server', 'a growing HyperLogLog', () => {
   const server = useServer();
-  it('has the bytes of Redis, run by run, until its registers are dense, and beyond', async () => {
+  it('stays byte-identical to Redis through the change from sparse to dense encoding', async () => {
     const redis = await RealRedis.start();
     const clients = await Promise.all(
       [redis.port, server().port].map((port) => RawClient.connect(port, { buffers: true })),

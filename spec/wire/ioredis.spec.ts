@@ -1,11 +1,11 @@
-/** ioredis 6 as applications use it: RESP3 by default, RESP2 on request. */
+/** Compatibility tests with ioredis 6, in RESP3 (its default) and RESP2. */
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { RawClient } from '../support/raw-client.ts';
 import { useServer } from '../support/server-process.ts';
 
-/** What this page sets of ioredis' options. */
+/** The ioredis options that these tests use. */
 interface ConnectOptions {
   readonly protocol?: 2 | 3;
   readonly connectionName?: string;
@@ -46,7 +46,7 @@ describe('ioredis', () => {
         expect(await redis.info()).to.match(/^redis_version:7\.0\.\d+\r$/m);
       });
 
-      it('gets arrays, integers, maps and nils in the types it knows', async () => {
+      it('decodes array, integer and nil replies to the expected types', async () => {
         const redis = open(options);
         expect(await redis.mset({ a: '1', b: '2' })).to.equal('OK');
         expect(await redis.mget('a', 'x', 'b')).to.deep.equal(['1', null, '2']);
@@ -60,7 +60,7 @@ describe('ioredis', () => {
         expect((await redis.time()).map(Number)[0]).to.be.greaterThan(1e9);
       });
 
-      it('keeps binary keys and values', async () => {
+      it('round-trips binary keys and values', async () => {
         const redis = open(options);
         const key = Buffer.from([0, 0xff, 0x0d, 0x0a]);
         const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -69,7 +69,7 @@ describe('ioredis', () => {
         expect(await redis.getrangeBuffer(key, 250, -1)).to.deep.equal(value.subarray(250));
       });
 
-      it('runs a pipeline in order, mistakes in their places', async () => {
+      it('returns pipeline replies and errors in request order', async () => {
         const pipeline = open(options).pipeline();
         for (let n = 0; n < 1000; n += 1) pipeline.incr('n');
         const replies = await pipeline.set('s', 'x').incr('s').get('s').exec();
@@ -82,7 +82,7 @@ describe('ioredis', () => {
         expect(value).to.deep.equal([null, 'x']);
       });
 
-      it('runs MULTI, and EXEC gives null when a watched key has changed', async () => {
+      it('runs MULTI, and gets null from EXEC when a watched key has changed', async () => {
         const redis = open(options);
         expect(await redis.multi().set('a', '1').incr('a').get('a').exec()).to.deep.equal([
           [null, 'OK'],
@@ -106,7 +106,7 @@ describe('ioredis', () => {
         expect(found.sort()).to.deep.equal(keys.sort());
       });
 
-      it('comes back after the server has cut it off', async () => {
+      it('reconnects after CLIENT KILL', async () => {
         const redis = open({ ...options, retryStrategy: () => 10 });
         const id = await redis.client('ID');
         const killer = await RawClient.connect(server().port);
@@ -119,7 +119,7 @@ describe('ioredis', () => {
     });
   }
 
-  it('gives the commands that Redis does not have by their names', async () => {
+  it('sends DYN commands through call()', async () => {
     const redis = open();
     await redis.set('cart', 'milk');
     const [context, siblings] = (await redis.call('DYN.GET', 'cart')) as [string, string[]];
@@ -128,7 +128,7 @@ describe('ioredis', () => {
     expect(await redis.get('cart')).to.equal('bread');
   });
 
-  it('uses a password and a database', async () => {
+  it('authenticates with a password and selects a database', async () => {
     const redis = open();
     await redis.config('SET', 'requirepass', 'secret');
     try {

@@ -1,12 +1,12 @@
-/** What is told of keys that are new, and of keys that a reader has looked for in vain. */
+/** Compares the `new` and `keymiss` keyspace notifications with redis-server. */
 import { compareWithRedis } from '../support/beside-redis.ts';
 
 const { raw } = String;
 
-compareWithRedis('Key events', {
+compareWithRedis('Keyspace notifications', {
   events: 'Amn',
   scenarios: {
-    'of reads that find nothing': raw`
+    'reads of missing keys emit keymiss': raw`
       GET a
       GETEX b PERSIST
       GETDEL c
@@ -29,7 +29,7 @@ compareWithRedis('Key events', {
       XACK v g 1
       COPY x y
       SINTERSTORE z a1 b1`,
-    'not of writes and of OBJECT': raw`
+    'writes and OBJECT do not emit keymiss': raw`
       APPEND a ""
       SETNX b 1
       MSETNX c 1 d 1
@@ -49,13 +49,13 @@ compareWithRedis('Key events', {
       ZREM s a
       XDEL t 1
       XTRIM u MAXLEN 1`,
-    'of the keys that SORT looks up': raw`
+    'lookups of external keys by SORT BY and GET': raw`
       RPUSH list 1 2 3
       MSET weight_1 3 weight_3 1
       HSET object_1 name one
       SORT list BY weight_* GET object_*->name GET #
       SORT list BY nosort GET weight_*`,
-    'of keys that take the place of others': raw`
+    'commands that overwrite an existing key': raw`
       MSET a 1 b 1
       RPUSH c 1
       RPUSH d 1

@@ -1,14 +1,14 @@
-/** Whole keys of every type, through whichever node of a ring a client speaks. */
+/** Tests key-level commands on collections through every node of a ring. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { useRing } from '../support/ring-process.ts';
 
-describe('whole keys over a ring', () => {
+describe('key-level commands in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
   const clientAt = (at: number): Redis => ring().node(at % 3).client;
   const nodes = [0, 1, 2];
 
-  it('take their elements along, and their time to live', async () => {
+  it('RENAME and COPY preserve the elements and the TTL', async () => {
     for (const at of nodes) {
       const [from, to, copy] = [`from${at}`, `to${at}`, `copy${at}`];
       await clientAt(at).hset(from, { a: '1', b: '2' });
@@ -25,7 +25,7 @@ describe('whole keys over a ring', () => {
     }
   });
 
-  it('are dumped by one node and restored by another', async () => {
+  it('RESTORE accepts a DUMP taken on another node', async () => {
     for (const at of nodes) {
       await clientAt(at).zadd('scores', at, `m${at}`);
       const dump = await clientAt(at + 1).dumpBuffer('scores');
@@ -34,7 +34,7 @@ describe('whole keys over a ring', () => {
     }
   });
 
-  it('are watched at one node while their elements change at another', async () => {
+  it('WATCH detects an element change made through another node', async () => {
     for (const at of nodes) {
       const key = `watched${at}`;
       await clientAt(at).rpush(key, 'x');
@@ -48,7 +48,7 @@ describe('whole keys over a ring', () => {
     }
   });
 
-  it('keep what a script did to them before it failed, whichever node ran it', async () => {
+  it('a script that returns an error keeps its earlier writes on every node', async () => {
     const script = "redis.call('sadd', KEYS[1], ARGV[1]); return redis.error_reply('ERR later')";
     for (const at of nodes) {
       const failed = await clientAt(at)

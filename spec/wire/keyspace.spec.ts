@@ -1,4 +1,4 @@
-/** The commands on whole keys, for keys of any type. */
+/** Tests the generic key commands on every data type. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -10,7 +10,7 @@ import { line } from './random-dialogue.ts';
 const { raw } = String;
 
 const scenarios = {
-  'RENAME, RENAMENX, COPY and MOVE take all elements and the expiry along': raw`
+  'RENAME, RENAMENX, COPY and MOVE preserve hash fields and the TTL': raw`
     HSET h a 1 b 2 c 3
     EXPIRE h 1000
     RENAME h g
@@ -61,7 +61,7 @@ const scenarios = {
     TYPE t2
     GET t2
     HSET t2 a b`,
-  'lists and sets, too': raw`
+  'RENAME, COPY and MOVE on lists and sets': raw`
     RPUSH l a b c 1
     SADD s 3 1 2
     SADD t x
@@ -96,7 +96,7 @@ const scenarios = {
     MULTI
     PING
     EXEC`,
-  'what is for strings alone refuses other types and changes nothing': raw`
+  'string commands reject other types without modifying them': raw`
     HSET h a 1
     GETDEL h
     GETEX h
@@ -127,7 +127,7 @@ const scenarios = {
     HSET g a 1
     SET g v XX
     GET g`,
-  'times to live of collections': raw`
+  'TTLs on collections': raw`
     HSET h a 1
     TTL h
     EXPIRE h 1000 XX
@@ -252,7 +252,7 @@ const scenarios = {
     MULTI
     PING
     EXEC`,
-  'inside MULTI and scripts': raw`
+  'key commands inside MULTI and scripts': raw`
     HSET h a 1 b 2
     MULTI
     RENAME h g
@@ -283,7 +283,7 @@ const words = fc.array(word, { minLength: 1, maxLength: 4 });
 const option = fc.constantFrom('', 'REPLACE', 'DB 1', 'DB 1 REPLACE');
 const expiry = fc.constantFrom('1000', '-1', '2000 NX', '2000 XX');
 
-/** Keys change their types all the time, and are looked at as a whole. */
+/** Random commands that keep changing the types of a few keys and read their full contents. */
 const random = fc.array(
   fc.oneof(
     line(['SET', key, word]),
@@ -323,7 +323,7 @@ const random = fc.array(
 
 compareWithRedis('the keyspace', { scenarios, random });
 
-describe('a client that waits for a list', () => {
+describe('a client blocked in BLPOP', () => {
   const server = useServer();
   const ways: { readonly [title: string]: readonly string[] } = {
     RENAME: ['RENAME source k'],
@@ -333,7 +333,7 @@ describe('a client that waits for a list', () => {
     'a transaction': ['MULTI', 'DEL k', 'RENAME source k', 'EXEC'],
   };
   for (const [title, requests] of Object.entries(ways)) {
-    it(`gets an item that comes by ${title}`, async () => {
+    it(`is woken when the list is created by ${title}`, async () => {
       const [writer, reader] = await Promise.all(
         [1, 2].map(() => RawClient.connect(server().port)),
       );
@@ -341,7 +341,7 @@ describe('a client that waits for a list', () => {
       await writer.command('FLUSHALL');
       await writer.command('RPUSH', 'source', 'x');
       const popped = reader.command('BLPOP', 'k', '30');
-      await until('it waits', async () =>
+      await until('the client is blocked', async () =>
         /blocked_clients:1/.test(String(await writer.command('INFO', 'clients'))),
       );
       for (const request of requests) await writer.command(...request.split(' '));

@@ -1,4 +1,7 @@
-/** Collections that are copied, or restored, and are too large for one turn (commands/collections/filling.ts). */
+/**
+ * Tests copying and restoring collections that are too large for one time slice
+ * (commands/collections/filling.ts).
+ */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -7,7 +10,7 @@ import { ServerProcess, useServer } from '../support/server-process.ts';
 
 const { raw } = String;
 
-/** Adds 3000 elements to KEYS[1]. */
+/** Returns an EVAL prefix that adds 3000 elements to KEYS[1]. */
 const fill = (command: string): string =>
   raw`EVAL "for i = 1, 3000 do redis.call(${command}) end return redis.call('type', KEYS[1])" 1`;
 const zadd = fill("'zadd', KEYS[1], i, 'm' .. i");
@@ -16,10 +19,10 @@ const hset = fill("'hset', KEYS[1], 'f' .. i, i");
 const rpush = fill("'rpush', KEYS[1], i");
 const xadd = fill("'xadd', KEYS[1], i .. '-0', 'f', i");
 
-describe('large collections beside redis-server', () => {
-  compareWithRedis('under another name', {
+describe('large collections', () => {
+  compareWithRedis('RENAME, COPY and MOVE', {
     scenarios: {
-      'a sorted set': raw`
+      'renaming and copying a sorted set': raw`
         ${zadd} a
         ZADD b 1 gone
         PEXPIRE a 1000000
@@ -43,7 +46,7 @@ describe('large collections beside redis-server', () => {
         DEL d
         ZADD d 1 new
         ZRANGE d 0 -1`,
-      'what a transaction has made itself': raw`
+      'renaming a collection created in the same transaction': raw`
         ${zadd} a
         MULTI
         ZUNIONSTORE b 2 a a
@@ -68,11 +71,11 @@ describe('large collections beside redis-server', () => {
         LLEN m
         SELECT 2
         ZCARD c`,
-      'again and again in one script': raw`
+      'copying a set repeatedly in one script': raw`
         ${sadd} a
         EVAL "for i = 1, 5 do redis.call('sadd', KEYS[1], i) redis.call('copy', KEYS[1], KEYS[2], 'replace') end" 2 a b
         SCARD b`,
-      'a set, in another database': raw`
+      'moving a set to another database': raw`
         ${sadd} a
         MOVE a 3
         EXISTS a
@@ -84,7 +87,7 @@ describe('large collections beside redis-server', () => {
         COPY a b DB 4 REPLACE
         SELECT 4
         SCARD b`,
-      'a hash, over a string': raw`
+      'renaming a hash over a string': raw`
         ${hset} a
         SET b x
         RENAME a b
@@ -95,7 +98,7 @@ describe('large collections beside redis-server', () => {
         RENAME b a
         HGET a f2999
         HEXISTS a f1`,
-      'a list, that goes on as a queue': raw`
+      'renaming a list and then using it as a queue': raw`
         ${rpush} a
         RENAME a b
         LLEN b
@@ -108,7 +111,7 @@ describe('large collections beside redis-server', () => {
         EXISTS b
         RPUSH b new
         LRANGE b 0 -1`,
-      'a stream, with its groups': raw`
+      'renaming a stream with consumer groups': raw`
         ${xadd} a
         XGROUP CREATE a g 0
         XREADGROUP GROUP g c COUNT 2 STREAMS a >
@@ -117,7 +120,7 @@ describe('large collections beside redis-server', () => {
         XREADGROUP GROUP g c COUNT 1 STREAMS b >
         XACK b g 1-0
         XPENDING b g`,
-      'in a transaction and in a script': raw`
+      'renaming a sorted set in a transaction and in a script': raw`
         ${zadd} a
         MULTI
         RENAME a b
@@ -145,7 +148,7 @@ async function addMany(client: Redis, key: string): Promise<void> {
   }
 }
 
-/** Adds members one after the other until the work is done; returns those that were acknowledged. */
+/** Adds members one at a time until `work` settles, and returns the acknowledged members. */
 async function addingDuring(work: Promise<unknown>, client: Redis, key: string): Promise<string[]> {
   const added: string[] = [];
   let isDone = false;
@@ -174,7 +177,7 @@ async function expectNothingLost(client: Redis, work: () => Promise<unknown>): P
   expect(found.size).to.equal(count + added.length);
 }
 
-describe('a large collection that is renamed', () => {
+describe('renaming or restoring a large collection', () => {
   const server = useServer();
   let client: Redis;
   before(() => {
@@ -182,11 +185,11 @@ describe('a large collection that is renamed', () => {
   });
   after(() => client.disconnect());
 
-  it('takes along what is added meanwhile, or leaves it under the old name', async () => {
+  it('loses no member that is added during a RENAME', async () => {
     await expectNothingLost(client, () => client.rename('next', 'live'));
   });
 
-  it('is restored from its dump, over what the key holds, with its expiry', async () => {
+  it('overwrites an existing key only with RESTORE REPLACE, and applies the TTL', async () => {
     await addMany(client, 'dumped');
     const dump = await client.dumpBuffer('dumped');
     await client.set('restored', 'x');
@@ -198,7 +201,7 @@ describe('a large collection that is renamed', () => {
     expect(await client.pttl('restored')).to.be.within(500_000, 1_000_000);
   });
 
-  it('is restored twice in one transaction, and holds the second dump', async () => {
+  it('keeps the second payload when a key is restored twice in one transaction', async () => {
     const dumpOf = async (prefix: string): Promise<Buffer> => {
       const members = Array.from({ length: count }, (_, at) => `${prefix.repeat(20)}${at}`);
       await client.sadd(prefix, members);
@@ -211,7 +214,7 @@ describe('a large collection that is renamed', () => {
     expect(await client.sintercard(2, 'twice', 'y')).to.equal(count);
   });
 
-  it('is restored by a script whose dump is another one in each run', async () => {
+  it('restores correctly from a script whose DUMP payload differs each time it is re-executed', async () => {
     const members = Array.from({ length: count }, (_, at) => `${'m'.repeat(20)}${at}`);
     await client.sadd('drawn', members);
     const copy = "return redis.call('restore', KEYS[2], 0, redis.call('dump', KEYS[1]))";
@@ -221,7 +224,7 @@ describe('a large collection that is renamed', () => {
     expect(await client.sdiff('left', 'drawn')).to.deep.equal([]);
   });
 
-  it('wakes clients that wait for the new name', async () => {
+  it('wakes clients that are blocked on the destination key', async () => {
     await client.eval("for i = 1, 3000 do redis.call('rpush', KEYS[1], i) end", 1, 'jobs');
     const workers = [client.duplicate(), client.duplicate()];
     const taken = workers.map((worker) => worker.blpop('queue', 0));
@@ -230,7 +233,7 @@ describe('a large collection that is renamed', () => {
     for (const worker of workers) worker.disconnect();
   });
 
-  it('fails the transaction of a client that has watched the new name', async () => {
+  it('aborts a transaction that watches the destination key', async () => {
     await addMany(client, 'next');
     const watcher = client.duplicate();
     await watcher.watch('live');
@@ -241,7 +244,7 @@ describe('a large collection that is renamed', () => {
 });
 
 describe('a node that is killed while it renames a large collection', () => {
-  it('has the old one or the new one, and nothing between', async () => {
+  it('restarts with the RENAME either fully applied or not applied at all', async () => {
     const server = await ServerProcess.start();
     for (const share of [0.3, 0.8]) {
       const client = new Redis(server.port, '127.0.0.1', { retryStrategy: () => null });
@@ -270,10 +273,10 @@ describe('a node that is killed while it renames a large collection', () => {
   });
 });
 
-describe('a large collection that is renamed in a ring', () => {
+describe('renaming a large collection in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '20000'] });
 
-  it('takes along what is added meanwhile, and is whole at every node', async () => {
+  it('loses no concurrently added member and returns the same set on every node', async () => {
     const [first, second, third] = ring().nodes.map(({ client }) => client);
     await expectNothingLost(first as Redis, () => (second as Redis).rename('next', 'live'));
     const sizes = [first, second, third].map((client) => client?.scard('live'));

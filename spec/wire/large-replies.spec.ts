@@ -1,4 +1,4 @@
-/** Replies that are much larger than their requests. */
+/** Tests memory use and output limits for replies that are much larger than their requests. */
 import { expect } from 'chai';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';

@@ -1,4 +1,4 @@
-/** Dialogues on lists, as in `scenarios.ts`. */
+/** List scenarios for differential tests, in the format of `scenarios.ts`. */
 import fc from 'fast-check';
 
 const { raw } = String;
@@ -28,7 +28,7 @@ export const listScenarios: { readonly [title: string]: string } = {
     LPUSH a
     LPOP
     lpush a x`,
-  'popping several at once': raw`
+  'LPOP and RPOP with a count': raw`
     RPUSH a 1 2 3 4 5 6 7
     LPOP a 2
     RPOP a 3
@@ -48,7 +48,7 @@ export const listScenarios: { readonly [title: string]: string } = {
     LPOP s -1
     LPOP s 1
     LPOP s`,
-  'reading by index': raw`
+  'reading by index with LINDEX and LRANGE': raw`
     RPUSH a 0 1 2 3 4
     LINDEX a 0
     LINDEX a -1
@@ -178,7 +178,7 @@ export const listScenarios: { readonly [title: string]: string } = {
     LLEN b
     EVAL "return #redis.call('RPOP', KEYS[1], 500)" 1 b
     EXISTS b`,
-  'moving items': raw`
+  'moving elements with LMOVE and RPOPLPUSH': raw`
     RPUSH a 1 2 3
     LMOVE a b LEFT RIGHT
     LMOVE a b RIGHT LEFT
@@ -231,7 +231,7 @@ export const listScenarios: { readonly [title: string]: string } = {
     RPUSH b 1
     LMPOP 2 b s LEFT
     LMPOP 2 b s LEFT`,
-  'lists beside other types, and their expiry': raw`
+  'type errors and TTLs on lists': raw`
     SET s 1
     LPUSH s 1
     RPUSHX s 1
@@ -267,7 +267,7 @@ export const listScenarios: { readonly [title: string]: string } = {
     LRANGE b 0 -1`,
 };
 
-/** Every command that changes a list; what it tells to those who listen for key events. */
+/** Runs every list-modifying command, for comparing keyspace notifications. */
 export const listChanges = raw`
   RPUSH a 1 2 3 4 5 6
   LPUSH a 0
@@ -329,7 +329,7 @@ const commands: readonly (readonly Part[])[] = [
   ['EXEC'],
 ];
 
-/** Random dialogues on few lists. */
+/** Random command sequences on a few lists. */
 export const listDialogue: fc.Arbitrary<string[]> = fc.array(
   fc.oneof(
     ...commands.map((parts) =>

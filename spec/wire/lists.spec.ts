@@ -6,16 +6,16 @@ import { listChanges, listDialogue, listScenarios } from './list-scenarios.ts';
 
 compareWithRedis('Lists', { scenarios: listScenarios, random: listDialogue });
 
-describeWith('redis-server', 'Changes of lists', () => {
+describeWith('redis-server', 'List keyspace notifications', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('are told as redis-server tells them', async () => {
+  it('match redis-server for every list write command', async () => {
     const theirs = await keyEventsOf(redis().port, listChanges);
     expect(await keyEventsOf(server().port, listChanges)).to.deep.equal(theirs);
   });
 
-  it('keep their order in a pipeline where one of them removes nothing', async () => {
+  it('stay in order in a pipeline that contains a no-op LTRIM', async () => {
     const round = 'DEL a b\nRPUSH a 1 2 3 4\nLTRIM a 1 -1\nLTRIM a 0 -1\nLMOVE a b LEFT RIGHT\n';
     const dialogue = `${round.repeat(20)}DEL a b`;
     const theirs = await keyEventsOf(redis().port, dialogue, 'El');

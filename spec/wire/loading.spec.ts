@@ -25,7 +25,7 @@ const fixtures = join(root, 'spec', 'redis', 'rdb', 'fixtures');
 const wordsOf = (line: string): Buffer[] => splitInline(Buffer.from(line)) ?? [];
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** Files are written as latin1 text. */
+/** Encodes commands as an AOF. These helpers represent file contents as latin1 strings. */
 const log = (...lines: string[]): string =>
   lines.map((line) => encodeRequest(...wordsOf(line)).toString('latin1')).join('');
 const rdb = (...parts: string[]): string => `REDIS0009${parts.join('')}\xff${'\0'.repeat(8)}`;

@@ -1,14 +1,17 @@
-/** Keys and members that are too long for V8 to hash, and differ only at their ends. */
+/**
+ * Tests keys and members that are too long for V8 to hash by content and differ only in their last
+ * bytes.
+ */
 import { expect } from 'chai';
 import { useRing } from '../support/ring-process.ts';
 
 const long = (end: number | string): string => `${'x'.repeat(17_000)}${end}`;
 const endsOf = (names: readonly string[]): string[] => names.map((name) => name.slice(17_000));
 
-describe('long names in a ring', () => {
+describe('very long keys and members in a ring', () => {
   const ring = useRing({ nodes: 3 });
 
-  it('are told apart as members of unions', async () => {
+  it('remain distinct in SUNION and ZUNIONSTORE', async () => {
     const { client } = ring().node(0);
     await client.sadd('few', long(1), long(2));
     await client.zadd('scored', 5, long(2), 7, long(3));
@@ -18,7 +21,7 @@ describe('long names in a ring', () => {
     expect(await client.zmscore('all', long(1), long(2), long(3))).to.deep.equal(['1', '6', '7']);
   });
 
-  it('are told apart as keys of one transaction, and waited for by WAIT', async () => {
+  it('remain distinct as keys of one transaction and are tracked by WAIT', async () => {
     const { client } = ring().node(1);
     const ends = Array.from({ length: 40 }, (_, at) => `k${at + 10}`);
     const transaction = client.multi();

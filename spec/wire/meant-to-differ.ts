@@ -1,11 +1,12 @@
 /**
- * Requests whose answer differs from that of redis-server 7.0, each with the reason. The requests are
- * lines of `scenarios.ts`; the spec fails when one of them does not differ any more.
+ * Requests whose replies intentionally differ from redis-server 7.0, with the reasons. Each request
+ * is a line of `scenarios.ts`. The test fails if a listed reply no longer differs.
  */
-const encodingOfValue = 'the encoding follows from the value; a record keeps no history of it';
-const argumentsFirst = 'arguments are checked before the key is read, which may take a quorum';
-const helpFromTable = 'the help is printed from the command table';
-const ownLimits = 'the limit is that of this server, and the text names it';
+const encodingOfValue =
+  'the encoding is derived from the current value, not from how it was written';
+const argumentsFirst = 'arguments are validated before the key is read, which may need a quorum';
+const helpFromTable = 'the help text is generated from the command table';
+const ownLimits = 'the error states the limits of this server, which differ from those of Redis';
 const everyNodeWrites = 'there are no read-only replicas';
 
 export const meantToDiffer: ReadonlyMap<string, string> = new Map([
@@ -17,15 +18,15 @@ export const meantToDiffer: ReadonlyMap<string, string> = new Map([
   ['SCAN -1', 'a cursor is an unsigned number; Redis lets strtoul wrap it around'],
   ['OBJECT ENCODING changed', encodingOfValue],
   ['OBJECT HELP', helpFromTable],
-  ['CONFIG GET appendonly', 'every write is logged here; appendfsync says how firmly'],
-  ['CONFIG GET APPENDONLY', 'directives are shown by their own names'],
+  ['CONFIG GET appendonly', 'the commit log is always on; appendfsync controls durability'],
+  ['CONFIG GET APPENDONLY', 'directive names are returned in canonical case'],
   ['CONFIG GET replica-read-only', everyNodeWrites],
   ['CONFIG GET slave-read-only', everyNodeWrites],
-  ['CONFIG SET timeout x', 'one text says what is legal, whatever was wrong'],
+  ['CONFIG SET timeout x', 'all invalid values get the same error, which states the valid range'],
   ['CONFIG SET proto-max-bulk-len 1', ownLimits],
   ['CONFIG SET maxclients 0', ownLimits],
   ['a: ?CLIENT INFO', 'CLIENT SETINFO of Redis 7.2 is known, so its two fields are shown'],
-  ['FOO "a\\r\\nb" "\\x00\\xff"', 'Redis ends the text of an error at a NUL byte'],
-  ['FOO "\\xff"', 'the text of an error is UTF-8'],
-  ['COMMAND INFO set getex', 'the remarks of key specifications are left out'],
+  ['FOO "a\\r\\nb" "\\x00\\xff"', 'Redis truncates error messages at a NUL byte'],
+  ['FOO "\\xff"', 'error messages are encoded as UTF-8'],
+  ['COMMAND INFO set getex', 'the notes of key specifications are omitted'],
 ]);

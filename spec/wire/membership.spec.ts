@@ -1,4 +1,7 @@
-/** Members that come and go, as real processes: what operators type, and what clients see. */
+/**
+ * Tests membership changes on real processes, covering operator commands and their effect on
+ * clients.
+ */
 
 import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
@@ -10,7 +13,7 @@ import { contentOf } from '../support/steady-load.ts';
 
 const keys = Array.from({ length: 100 }, (_, index) => `member:${index}`);
 
-/** Nodes on neighbouring ports, none of them started. */
+/** A group of nodes on consecutive ports that tests start individually. */
 class Crew {
   readonly nodes: readonly RingNode[];
 
@@ -29,12 +32,12 @@ class Crew {
     return node;
   }
 
-  /** A founder of its own. */
+  /** Starts a node without seeds, so that it creates its own ring. */
   found(index: number, ...directives: readonly string[]): void {
     this.at(index).spawn(directives);
   }
 
-  /** A node that knows the first one. */
+  /** Starts a node with the first node as its seed. */
   join(index: number, ...directives: readonly string[]): void {
     this.at(index).spawn(['--seeds', this.seed(0), ...directives]);
   }
@@ -43,7 +46,9 @@ class Crew {
     return `127.0.0.1:${this.at(index).peerPort}`;
   }
 
-  /** These see each other up, and nobody else, and no change is under way. */
+  /**
+   * Waits until exactly these nodes form a ring, all are up, and no layout change is in progress.
+   */
   async areOne(...indexes: readonly number[]): Promise<void> {
     const names = indexes.map((index) => this.at(index).name).sort();
     for (const index of indexes) {
@@ -66,7 +71,7 @@ class Crew {
   }
 }
 
-/** `OK`, or the text of the error. */
+/** Returns the reply as a string, or the error message. */
 function outcome(client: Redis, ...words: readonly string[]): Promise<string> {
   const [name = '', ...args] = words;
   return client
@@ -75,21 +80,21 @@ function outcome(client: Redis, ...words: readonly string[]): Promise<string> {
 }
 
 async function refusal(node: RingNode, pattern: RegExp, ...words: readonly string[]) {
-  await until(`${node.name} answers ${pattern}\n${node.log}`, async () =>
+  await until(`${node.name} replies with ${pattern}\n${node.log}`, async () =>
     pattern.test(await outcome(node.client, ...words)),
   );
 }
 
 const library = "#!lua name=own\nredis.register_function('own', function() return 1 end)";
 
-describe('a ring that grows from one founder', () => {
+describe('a ring that grows from a single node', () => {
   let crew: Crew;
 
   before(async () => {
     crew = await Crew.of(5);
     crew.found(0);
     const { client } = crew.at(0);
-    await until('the founder is up', async () => (await client.ping()) === 'PONG');
+    await until('the first node is up', async () => (await client.ping()) === 'PONG');
     await Promise.all(keys.map((key) => client.set(key, contentOf(key))));
     crew.join(1);
     crew.join(2);
@@ -105,7 +110,7 @@ describe('a ring that grows from one founder', () => {
     }
   }
 
-  it('has what the founder had, at every node', async () => {
+  it('replicates the existing data to the nodes that join', async () => {
     await expectKeys(0, 1, 2);
     const held = await Promise.all(keys.map((key) => crew.at(2).local(key)));
     expect(held).to.deep.equal(keys.map((key) => [contentOf(key)]));
@@ -114,7 +119,7 @@ describe('a ring that grows from one founder', () => {
     expect(await crew.at(1).client.get('missing')).to.equal(null);
   });
 
-  it('takes in a flushed node, whose clients stay connected, and loses nothing by its flush', async () => {
+  it('lets a flushed node join without disconnecting ordinary clients or flushing the ring', async () => {
     const newcomer = crew.at(3);
     crew.found(3);
     await until('the newcomer is up', async () => (await newcomer.client.ping()) === 'PONG');
@@ -131,11 +136,15 @@ describe('a ring that grows from one founder', () => {
     await client.call('FUNCTION', 'FLUSH');
     const [worker, cache] = [client.duplicate(), client.duplicate({ retryStrategy: () => null })];
     const waited = outcome(worker, 'BLPOP', 'jobs', '0');
-    await until('it waits', async () => /blocked_clients:1/.test(await client.info('clients')));
+    await until('the client is blocked', async () =>
+      /blocked_clients:1/.test(await client.info('clients')),
+    );
     await cache.call('CLIENT', 'TRACKING', 'ON');
     const forgot = once(cache, 'close');
     expect(await outcome(client, ...words)).to.equal('OK');
-    expect(await waited, 'the next node would not serve it').to.match(/^UNBLOCKED /);
+    expect(await waited, 'blocked clients are released when the node joins').to.match(
+      /^UNBLOCKED /,
+    );
     await forgot;
     for (const other of [worker, cache]) other.disconnect();
     await crew.areOne(0, 1, 2, 3);
@@ -145,7 +154,7 @@ describe('a ring that grows from one founder', () => {
     expect(await outcome(client, ...words)).to.equal('ERR this node is a member of a ring already');
   });
 
-  it('agrees on one of two changes that are asked for at the same moment', async () => {
+  it('accepts exactly one of two concurrent ring changes', async () => {
     const before = Number(await crew.at(0).info('ring_version'));
     const outcomes = await Promise.all([
       outcome(crew.at(0).client, 'DYN.RING', 'WEIGHT', 'n1', '2'),
@@ -159,7 +168,7 @@ describe('a ring that grows from one founder', () => {
     await expectKeys(0, 3);
   });
 
-  it('loses nothing when a member leaves, which then refuses its clients', async () => {
+  it('loses no data when a member leaves, and the former member rejects clients', async () => {
     expect(await outcome(crew.at(1).client, 'DYN.RING', 'LEAVE', 'n4')).to.equal('OK');
     await crew.areOne(0, 1, 2);
     await refusal(crew.at(3), /^CLUSTERDOWN this node has left its ring/, 'GET', 'x');
@@ -167,10 +176,13 @@ describe('a ring that grows from one founder', () => {
     await expectKeys(0, 1, 2);
   });
 
-  it('refuses a node of another cluster-name, whoever asks', async () => {
+  it('rejects DYN.RING JOIN from a node with a different cluster-name', async () => {
     const stranger = crew.at(4);
     crew.found(4, '--cluster-name', 'other');
-    await until('the stranger is up', async () => (await stranger.client.ping()) === 'PONG');
+    await until(
+      'the node with the other cluster-name is up',
+      async () => (await stranger.client.ping()) === 'PONG',
+    );
     const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(crew.at(0).peerPort)];
     expect(await outcome(stranger.client, ...words)).to.equal(
       `ERR no node of this cluster-name at ${crew.seed(0)}`,
@@ -180,7 +192,7 @@ describe('a ring that grows from one founder', () => {
     await crew.areOne(0, 1, 2);
   });
 
-  it('refuses a node whose configuration contradicts: one line, exit 1', async () => {
+  it('makes a joining node exit with status 1 if its partition count differs', async () => {
     rmSync(crew.at(4).dir, { recursive: true, force: true });
     crew.join(4, '--partitions', '64');
     const { code, stderr, stdout } = await crew.at(4).child.exited;
@@ -188,7 +200,7 @@ describe('a ring that grows from one founder', () => {
     expect(stderr + stdout).to.match(/partitions is 64 .* founded with 1024/);
   });
 
-  it('refuses writes at both of two nodes that run on copies of one directory', async () => {
+  it('rejects writes on both processes when a data directory is cloned', async () => {
     const [original, copy] = [crew.at(2), crew.at(4)];
     await original.kill('SIGTERM');
     rmSync(copy.dir, { recursive: true, force: true });
@@ -198,7 +210,7 @@ describe('a ring that grows from one founder', () => {
     copy.spawn([]);
     const twin = /^CLUSTERDOWN two processes run as this node/;
     for (const node of [original, copy]) await refusal(node, twin, 'SET', 'a', '1');
-    expect(await crew.at(0).client.set('a', '1'), 'others go on').to.equal('OK');
+    expect(await crew.at(0).client.set('a', '1'), 'other nodes still accept writes').to.equal('OK');
     for (const node of [original, copy]) await node.kill('SIGTERM');
     crew.join(2);
     await crew.areOne(0, 1, 2);
@@ -206,7 +218,7 @@ describe('a ring that grows from one founder', () => {
     await expectKeys(0, 1, 2);
   });
 
-  it('tells a founder that it has lost its disk, and takes it back when it is told to', async () => {
+  it('detects that the first node lost its disk, and readmits it with --replace-node', async () => {
     const founder = crew.at(0);
     await founder.kill('SIGKILL');
     rmSync(founder.dir, { recursive: true, force: true });

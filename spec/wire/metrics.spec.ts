@@ -1,10 +1,10 @@
-/** What monitoring and load balancers read of a server. */
+/** Tests the HTTP endpoints used by monitoring systems and load balancers. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { freePorts } from '../support/ports.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
-describe('the port for metrics', () => {
+describe('the metrics port', () => {
   let server: ServerProcess;
   let port = 0;
   before(async () => {
@@ -18,7 +18,7 @@ describe('the port for metrics', () => {
     return { status: response.status, text: await response.text() };
   }
 
-  it('has the fields of INFO, errors, and how long each command took', async () => {
+  it('exports INFO fields, error counts and per-command latency histograms', async () => {
     const client = new Redis(server.port);
     await client.set('k', 'v');
     for (let count = 0; count < 3; count += 1) await client.get('k');
@@ -38,7 +38,7 @@ describe('the port for metrics', () => {
     }
   });
 
-  it('says whether the node serves, and knows no other paths', async () => {
+  it('reports the serving state on /health and returns 404 for unknown paths', async () => {
     expect(await get('/health')).to.deep.equal({ status: 200, text: 'serving\n' });
     expect((await get('/')).status).to.equal(404);
   });

@@ -1,15 +1,18 @@
-/** MONITOR over a ring of real processes, where other nodes run what the clients of one ask. */
+/** Tests MONITOR in a ring of real processes, where commands are forwarded between nodes. */
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
 
-/** So many that each node is the first owner of some. */
+/** Enough keys for every node to coordinate some of them. */
 const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
 
-describe('MONITOR over a ring', () => {
+describe('MONITOR in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
 
-  /** What it shows of clients, up to the word `end`, which a client of that node says last. */
+  /**
+   * Sends `ECHO end` as a sentinel and returns the client commands that the monitor reported before
+   * it.
+   */
   async function shown(monitor: RawClient, port: number): Promise<readonly string[]> {
     const last = await RawClient.connect(port);
     await last.command('ECHO', 'end');
@@ -24,7 +27,7 @@ describe('MONITOR over a ring', () => {
     return requests.slice(0, -1);
   }
 
-  it('shows what the clients of its node ask, in their order, and nothing of others', async () => {
+  it('reports commands in order, and only on the node that the client is connected to', async () => {
     const ports = [0, 1, 2].map((at) => ring().node(at).port);
     const monitors = await Promise.all(ports.map((port) => RawClient.connect(port)));
     for (const monitor of monitors) expect(await monitor.command('MONITOR')).to.equal('OK');
@@ -47,7 +50,7 @@ describe('MONITOR over a ring', () => {
     await Promise.all([client, ...monitors].map((one) => one.close()));
   });
 
-  it('leaves out the commands of a transaction that has not run', async () => {
+  it('omits the queued commands of a transaction aborted by WATCH', async () => {
     const [port = 0, other = 0] = [0, 1].map((at) => ring().node(at).port);
     const [monitor, client, rival] = await Promise.all([
       RawClient.connect(port),

@@ -1,4 +1,4 @@
-/** node-redis 6 with its defaults, in RESP2 and RESP3. */
+/** Compatibility tests with node-redis 6, using its defaults, RESP2 and RESP3. */
 import { expect } from 'chai';
 import { createClient, WatchError } from 'redis';
 import { useServer } from '../support/server-process.ts';
@@ -23,7 +23,7 @@ describe('node-redis', () => {
       });
       afterEach(() => client.destroy());
 
-      it('sets, gets, expires and deletes', async () => {
+      it('sets, gets, expires and deletes keys', async () => {
         expect(await client.set('a', '1', { expiration: { type: 'EX', value: 100 } })).to.equal(
           'OK',
         );
@@ -37,17 +37,17 @@ describe('node-redis', () => {
         expect(await client.incrByFloat('f', 1.5)).to.equal('1.5');
       });
 
-      it('shows CONFIG GET as an object', async () => {
+      it('decodes CONFIG GET as an object', async () => {
         const shown = await client.configGet('maxclients');
         expect({ ...shown }).to.deep.equal({ maxclients: '10000' });
       });
 
-      it('runs commands of one turn as a pipeline', async () => {
+      it('auto-pipelines commands issued in the same tick, in order', async () => {
         const numbers = await Promise.all(Array.from({ length: 500 }, () => client.incr('n')));
         expect(numbers).to.deep.equal(Array.from({ length: 500 }, (_, n) => n + 1));
       });
 
-      it('runs MULTI, and WATCH makes it fail', async () => {
+      it('runs MULTI, and throws WatchError when a watched key has changed', async () => {
         expect(await client.multi().set('a', '1').incr('a').get('a').exec()).to.deep.equal([
           'OK',
           2,
@@ -75,12 +75,12 @@ describe('node-redis', () => {
         expect(found.sort()).to.deep.equal(keys.sort());
       });
 
-      it('reads CLIENT INFO', async () => {
+      it('parses the reply to CLIENT INFO', async () => {
         await client.clientSetName('me');
         expect(await client.clientInfo()).to.include({ name: 'me', db: 0, user: 'default' });
       });
 
-      it('comes back after the server has cut it off', async () => {
+      it('reconnects after CLIENT KILL', async () => {
         const id = await client.clientId();
         const killer = await make().connect();
         const ready = new Promise((resolve) => client.once('ready', resolve));

@@ -1,6 +1,6 @@
 /**
- * The package as npm makes it of a clone in which nothing was installed, itself installed in the
- * empty folder of an application: its program, its library and its types.
+ * Runs `npm pack` on a fresh clone, installs the tarball in an empty application, and tests the
+ * executable, the library and the type declarations.
  */
 import { cpSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,10 @@ const { start } = require('redynamo');
 
 start({ port: 0, bind: '127.0.0.1', dir: 'data' }).then((node) => node.stop());
 `;
-/** Jest gives a test globals of its own, so that the errors of Node.js are no \`Error\` to it. */
+/**
+ * Mimics Jest's sandbox, which has its own globals, so Node.js errors fail `instanceof Error`
+ * there.
+ */
 const likeJest = `
 const { runInNewContext } = require('node:vm');
 const { readFileSync } = require('node:fs');
@@ -39,17 +42,17 @@ module_.exports.start({ port: 0, bind: '127.0.0.1', dir: 'sandbox' }).then((node
 const notBuilt = /^redynamo is not built, .*: npm ci && npm prune --omit=dev\n$/;
 const generatedFolders = new Set(['node_modules', 'dist', 'coverage', 'data', '.git']);
 
-describe('the package', () => {
+describe('the npm package', () => {
   const folder = temporaryDirectory();
 
-  /** Runs a program in the folder of the application; what it prints. */
+  /** Runs a command in the application folder, asserts that it succeeds and returns its stdout. */
   async function succeeds(...words: readonly string[]): Promise<string> {
     const exit = await run('sh', ['-c', 'cd "$0" && exec "$@"', folder, ...words]);
     expect(exit.code, `${words.join(' ')}\n${exit.stdout}${exit.stderr}`).to.equal(0);
     return exit.stdout;
   }
 
-  /** A search path on which `npm ci` installs without the network. */
+  /** Returns a PATH with a stub `npm ci` that works without the network. */
   async function fakeInstaller(): Promise<string> {
     const bin = temporaryDirectory();
     const npm = (await succeeds('sh', '-c', 'command -v npm')).trim();
@@ -75,23 +78,23 @@ describe('the package', () => {
     await succeeds('npm', 'install', ...quiet, packed.trim().split('\n').at(-1) ?? '');
   });
 
-  it('has a program', async () => {
+  it('installs the redynamo executable', async () => {
     expect(await succeeds('node_modules/.bin/redynamo', '--version')).to.match(/^redynamo \d/);
   });
 
-  it('has a library, after which the program of the application ends by itself', async () => {
+  it('can be imported as an ES module and lets the process exit after stop()', async () => {
     writeFileSync(join(folder, 'application.mjs'), javascript);
     await succeeds('node', 'application.mjs');
   });
 
-  it('has the library for CommonJS too, and for test runners with globals of their own', async () => {
+  it('can be required from CommonJS, including in a Jest-style sandbox', async () => {
     for (const [name, text] of Object.entries({ commonJs, likeJest })) {
       writeFileSync(join(folder, `${name}.cjs`), text);
       await succeeds('node', `${name}.cjs`);
     }
   });
 
-  it('may be put into one file with the application', async () => {
+  it('can be bundled into an application with esbuild', async () => {
     writeFileSync(join(folder, 'application.mjs'), javascript);
     const bundler = join(root, 'node_modules', '.bin', 'esbuild');
     const others = ['classic-level', 'pino', 'prom-client'].map((name) => `--external:${name}`);
@@ -104,7 +107,7 @@ describe('the package', () => {
     ['nodenext', 'nodenext'],
     ['esnext', 'bundler'],
   ] as const) {
-    it(`has types that need no others, for ${resolution}`, async () => {
+    it(`has self-contained type declarations under ${resolution} module resolution`, async () => {
       writeFileSync(join(folder, 'application.mts'), application);
       const compiler = join(root, 'node_modules', '.bin', 'tsc');
       const strict = ['--strict', '--noEmit', '--target', 'es2022', '--types', ''];

@@ -1,4 +1,4 @@
-/** Units of work in pipelines: others start behind them before they are committed. */
+/** Tests pipelined transactions, where later commands start before earlier ones have committed. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RawClient } from '../support/raw-client.ts';
@@ -15,7 +15,7 @@ const request: fc.Arbitrary<readonly string[]> = fc.oneof(
     .map(([a, b, c]) => ['MULTI', `INCR ${a}`, `GET ${b}`, `SET ${c} 7`, 'EXEC']),
   fc.tuple(key, key).map(([a, b]) => ['MULTI', `GET ${a}`, `GET ${b}`, 'EXEC']),
   key.map((name) => [`EVAL "return redis.call('incrby',KEYS[1],3)" 1 ${name}`]),
-  // A key that is not named may have to be loaded in the middle of the run.
+  // An undeclared key may have to be loaded while the script is running.
   fc
     .tuple(key, key)
     .map(([a, b]) => [
@@ -24,7 +24,7 @@ const request: fc.Arbitrary<readonly string[]> = fc.oneof(
   fc.tuple(key, key).map(([a, b]) => [`RENAME ${a} ${b}`]),
   key.map((name) => [`DEL ${name}`]),
   fc.constant(['DBSIZE']),
-  // Whole databases, behind writes that are not answered yet.
+  // Database-wide reads that follow writes still in flight.
   fc.constantFrom(
     [`EVAL "return redis.call('dbsize')" 0`],
     [`EVAL "return #redis.call('keys','*')" 0`],
@@ -32,7 +32,7 @@ const request: fc.Arbitrary<readonly string[]> = fc.oneof(
   ),
 );
 
-/** `N` stands for a number. */
+/** Multi-key collection commands. `N` is replaced by a random number. */
 const onSeveral = fc
   .tuple(
     fc.constantFrom(
@@ -50,7 +50,7 @@ async function answers(port: number, lines: readonly string[]): Promise<string> 
   return (await client.readUntilClosed()).toString();
 }
 
-describeWith('redis-server', 'pipelines with units of work', () => {
+describeWith('redis-server', 'pipelined transactions', () => {
   const server = useServer();
   const redis = useRedis();
 
@@ -60,7 +60,7 @@ describeWith('redis-server', 'pipelines with units of work', () => {
     ['rows', request, strings],
     ['collections', onSeveral, collections],
   ] as const) {
-    it(`are answered as by redis-server, also when ${what} have to be loaded first`, async () => {
+    it(`return the same replies as redis-server when ${what} must be loaded from disk`, async () => {
       const pipelines = fc.array(one, { minLength: 30, maxLength: 60 });
       await fc.assert(
         fc.asyncProperty(pipelines, async (requests) => {
@@ -75,7 +75,7 @@ describeWith('redis-server', 'pipelines with units of work', () => {
     });
   }
 
-  it('share their commits', async () => {
+  it('are grouped into shared storage commits', async () => {
     const batches = async (): Promise<number> =>
       Number(/storage_batches:(\d+)/.exec(await answers(server().port, ['INFO']))?.[1]);
     const moves = new Array<string>(200).fill('RPOPLPUSH round round');
@@ -85,7 +85,7 @@ describeWith('redis-server', 'pipelines with units of work', () => {
   });
 });
 
-/** What makes, reads and ends keys of several types. */
+/** Commands that create, read and delete keys of several types. */
 const onAnyType = fc
   .tuple(
     fc.constantFrom(
@@ -106,11 +106,11 @@ const onAnyType = fc
   )
   .map(([line, name]) => line.replace(' k', ` ${name}`));
 
-describeWith('redis-server', 'pipelines over a ring', () => {
+describeWith('redis-server', 'pipelines in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
   const redis = useRedis();
 
-  it('are answered as by redis-server, whichever types of keys they mix', async () => {
+  it('return the same replies as redis-server for any mix of data types', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(onAnyType, { minLength: 4, maxLength: 20, size: 'max' }),

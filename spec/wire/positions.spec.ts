@@ -1,4 +1,4 @@
-/** Every command on positions, with its mistakes and limits. */
+/** Compares every geo command with redis-server, including errors and boundary values. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { line } from './random-dialogue.ts';
@@ -8,14 +8,14 @@ const { raw } = String;
 const sicily = 'GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 12.5 38 Trapani';
 
 const scenarios = {
-  'the edge of the world': raw`
+  'GEOSEARCH at the longitude and latitude limits': raw`
     GEOADD a 0 0 x -113 -0.001 y -180 0 w 180 0 e 180 85.05112878 ne
     GEOSEARCH a FROMLONLAT 180 0 BYBOX 15000 1 km WITHDIST
     GEOSEARCH a FROMLONLAT 180 -19 BYRADIUS 15000 km WITHDIST
     GEOSEARCH a FROMLONLAT 0 85.05112878 BYRADIUS 15000 km WITHDIST
     GEOSEARCH a FROMLONLAT -180 0 BYRADIUS 100 km WITHDIST
     GEOPOS a w e ne`,
-  'scores that stand for no position': raw`
+  'scores that are not valid geohashes': raw`
     ZADD a -5 a 1e20 b inf c -inf d 1.8e19 e 9007199254740993 f 0 g 9.3e18 h -1e19 i 0.5 j -0.5 k
     GEOPOS a a b c d e f g h i j k
     GEOHASH a a b c d e f g h i j k
@@ -144,7 +144,7 @@ const scenarios = {
     EXISTS d
     GEOSEARCHSTORE g missing FROMLONLAT 15 37 BYRADIUS 1 km
     EXISTS g`,
-  'searches at the edges of the map and around the earth': raw`
+  'searches across the antimeridian, near the poles and around the globe': raw`
     GEOADD g 179.9 10 east -179.9 10 west 0 85 north 0 -85 south 0 0 zero 90 45 far 180 0 line
     GEORADIUS g 179.95 10 100 km
     GEORADIUS g -179.95 10 100 km
@@ -159,7 +159,7 @@ const scenarios = {
     GEOSEARCH g FROMLONLAT 0 0 BYBOX inf inf km
     GEOSEARCH g FROMLONLAT 0 0 BYBOX 40000 20000 km
     GEOSEARCH g FROMLONLAT 90 45 BYBOX 20000 1000 km`,
-  'positions in transactions and scripts': raw`
+  'geo commands in transactions and scripts': raw`
     MULTI
     ${sicily}
     GEORADIUS g 15 37 200 km STORE d
@@ -180,7 +180,7 @@ const member = fc.nat(40).map(String);
 const kilometres = fc.constantFrom('1', '10', '50', '111', '500', '2000', '7000', '15000');
 const options = fc.constantFrom('', 'WITHCOORD', 'WITHHASH', 'WITHDIST', 'COUNT 3 ANY');
 
-/** Without an order the members come cell by cell, which two servers do alike. */
+/** Unsorted results are comparable, because both servers visit geohash cells in the same order. */
 const random = fc.array(
   fc.oneof(
     {

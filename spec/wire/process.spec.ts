@@ -1,4 +1,4 @@
-/** The process as an operator meets it: command line, conf file, signals, exit codes. */
+/** Tests the server process: command line, configuration file, signals and exit codes. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -11,7 +11,7 @@ import {
   useServer,
 } from '../support/server-process.ts';
 
-describe('the process', () => {
+describe('the server process', () => {
   it('prints every directive for --help, and its version for --version', async () => {
     const help = await runRedynamo('--help');
     expect(help).to.include({ code: 0, stderr: '' });
@@ -23,41 +23,41 @@ describe('the process', () => {
     expect(version.stdout).to.match(/^redynamo \d+\.\d+\.\d+\n$/);
   });
 
-  describe('ends with one line on stderr and exit code 1', () => {
-    it('for an unknown directive', async () => {
+  describe('startup errors (one line on stderr, exit code 1)', () => {
+    it('rejects an unknown directive', async () => {
       expectRefusal(await runRedynamo('--no-such-thing', '1'), /unknown directive.*no-such-thing/);
     });
 
-    it('for a value that is not legal', async () => {
+    it('rejects an invalid directive value', async () => {
       expectRefusal(await runRedynamo('--appendfsync', 'sometimes'), /'appendfsync'.*everysec/);
     });
 
-    it('for a conf line that cannot be read, naming file and line', async () => {
+    it('reports the file and line number of an invalid configuration line', async () => {
       const conf = join(temporaryDirectory(), 'bad.conf');
       writeFileSync(conf, '# fine\nport 0\nmaxclients many\n');
       expectRefusal(await runRedynamo(conf), /bad\.conf:3: .*'maxclients'/);
     });
 
-    it('for a conf file that is not there', async () => {
+    it('rejects a configuration file that does not exist', async () => {
       expectRefusal(await runRedynamo('/nowhere/at-all.conf'), /\/nowhere\/at-all\.conf/);
     });
 
-    it('for seeds that are no addresses', async () => {
+    it('rejects a seed that is not host:port', async () => {
       const dir = temporaryDirectory();
       const seeds = await runRedynamo('--port', '0', '--dir', dir, '--seeds', 'somewhere');
       expectRefusal(seeds, /bad value for 'seeds': expected host:port, got 'somewhere'/);
     });
 
-    describe('beside a running server', () => {
+    describe('while another server is running', () => {
       const server = useServer();
 
-      it('for a port that is in use', async () => {
+      it('fails to start on a port that is in use', async () => {
         const line = ['--port', String(server().port), '--bind', '127.0.0.1'];
         const exit = await runRedynamo(...line, '--dir', temporaryDirectory());
         expectRefusal(exit, new RegExp(`127\\.0\\.0\\.1:${server().port}: the port is in use`));
       });
 
-      it('for a directory that another process uses', async () => {
+      it('fails to start on a data directory that another process is using', async () => {
         const exit = await runRedynamo('--port', '0', '--bind', '127.0.0.1', '--dir', server().dir);
         expectRefusal(exit, /another process/);
         const client = await RawClient.connect(server().port);
@@ -66,7 +66,7 @@ describe('the process', () => {
       });
     });
 
-    it('for partitions that contradict the ring', async () => {
+    it('rejects a partition count that differs from the stored ring', async () => {
       const server = await ServerProcess.start('--partitions', '4');
       await server.stop();
       const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', server.dir];
@@ -77,16 +77,16 @@ describe('the process', () => {
     });
   });
 
-  describe('stops cleanly, with exit code 0 and nothing on stderr,', () => {
+  describe('clean shutdown (exit code 0, nothing on stderr)', () => {
     for (const signal of ['SIGTERM', 'SIGINT'] satisfies NodeJS.Signals[]) {
-      it(`for ${signal}, and has the data afterwards`, () =>
+      it(`stops on ${signal} and keeps its data`, () =>
         stopsWith(async (server) => void server.kill(signal)));
     }
 
-    it('for SHUTDOWN, and has the data afterwards', () =>
+    it('stops on SHUTDOWN and keeps its data', () =>
       stopsWith(async (_, client) => client.send('SHUTDOWN\r\n')));
 
-    it('while clients go on sending', async () => {
+    it('stops while a client is still sending commands', async () => {
       const server = await ServerProcess.start();
       const client = await RawClient.connect(server.port, { undecoded: true });
       client.send('PING\r\n'.repeat(20_000));
@@ -96,7 +96,7 @@ describe('the process', () => {
     });
   });
 
-  it('asks for the password from its first moment', async () => {
+  it('enforces requirepass from the first connection', async () => {
     const server = await ServerProcess.start('--requirepass', 'a "secret"');
     const client = await RawClient.connect(server.port);
     expect(await client.command('GET', 'a'))
@@ -108,7 +108,7 @@ describe('the process', () => {
     await server.remove();
   });
 
-  it('reads a conf file, and lets the command line win', async () => {
+  it('reads a configuration file and lets the command line override it', async () => {
     const dir = temporaryDirectory();
     const conf = join(dir, 'redynamo.conf');
     writeFileSync(conf, '# mine\nmaxclients 33\n\ntimeout 44\n');

@@ -1,6 +1,6 @@
 /**
- * Hostile and broken input: the exact text of the mistake, the connection closed where Redis closes
- * it, bounded memory, and meanwhile another client that is served.
+ * Tests malformed and abusive input. The server must return the exact Redis error, close the
+ * connection when Redis does, keep its memory bounded and continue to serve other clients.
  */
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
@@ -38,18 +38,18 @@ describe('protocol', () => {
   });
 
   const mistakes: readonly (readonly [title: string, input: string, text: string])[] = [
-    ['a count that is no number', '*x\r\n', 'invalid multibulk length'],
-    ['a count above 2147483647', '*2147483648\r\n', 'invalid multibulk length'],
-    ['a bulk that is none', '*1\r\n+PING\r\n', "expected '$', got '+'"],
+    ['a non-numeric array length', '*x\r\n', 'invalid multibulk length'],
+    ['an array length above 2147483647', '*2147483648\r\n', 'invalid multibulk length'],
+    ['an argument that is not a bulk string', '*1\r\n+PING\r\n', "expected '$', got '+'"],
     ['a negative bulk length', '*1\r\n$-2\r\n', 'invalid bulk length'],
-    ['a bulk above the limit', '*1\r\n$536870913\r\n', 'invalid bulk length'],
-    ['a count without end', `*${'1'.repeat(70_000)}`, 'too big mbulk count string'],
-    ['a bulk length without end', `*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
-    ['a line without end', 'x'.repeat(70_000), 'too big inline request'],
-    ['quotes without end', 'SET a "b\r\n', 'unbalanced quotes in request'],
+    ['a bulk length above the limit', '*1\r\n$536870913\r\n', 'invalid bulk length'],
+    ['an unterminated array length', `*${'1'.repeat(70_000)}`, 'too big mbulk count string'],
+    ['an unterminated bulk length', `*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
+    ['an unterminated inline request', 'x'.repeat(70_000), 'too big inline request'],
+    ['unbalanced quotes', 'SET a "b\r\n', 'unbalanced quotes in request'],
   ];
   for (const [title, input, text] of mistakes) {
-    it(`answers and closes for ${title}, and runs nothing behind it`, async () => {
+    it(`rejects ${title}, closes the connection and ignores later commands`, async () => {
       const client = await open();
       client.send(Buffer.concat([encodeRequest('SET', 'before', title), Buffer.from(input)]));
       client.send('\r\nSET behind 1\r\nPING\r\n');
@@ -60,7 +60,7 @@ describe('protocol', () => {
     });
   }
 
-  it('closes although the peer goes on sending and reads nothing', async () => {
+  it('closes after a protocol error even if the client keeps sending without reading', async () => {
     const client = await open();
     client.socket.pause();
     client.send('*x\r\n');
@@ -70,14 +70,14 @@ describe('protocol', () => {
     await client.readUntilClosed();
   });
 
-  it('answers what came before a half-close, and closes', async () => {
+  it('replies to complete requests received before a half-close, then closes', async () => {
     const client = await open();
     client.send('PING\r\nSET half');
     client.end();
     expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n');
   });
 
-  it('runs nothing behind a command that waits when the client half-closes', async () => {
+  it('discards commands pipelined after a blocking command when the client half-closes', async () => {
     for (const isWaiting of [true, false]) {
       const client = await open();
       client.send('PING\r\nBLPOP nothing 0\r\nSET behind 1\r\n');
@@ -88,7 +88,7 @@ describe('protocol', () => {
     }
   });
 
-  it('sees a client leave that waits with a long pipeline behind it', async () => {
+  it('detects the disconnect of a blocked client that has a long pipeline queued', async () => {
     const client = await open();
     client.send(`BLPOP jobs 0\r\n${`SET behind ${'x'.repeat(100)}\r\n`.repeat(10_000)}`);
     client.end();
@@ -98,7 +98,7 @@ describe('protocol', () => {
   });
 
   for (const line of ['POST / HTTP/1.1', 'Host: example.com']) {
-    it(`closes without an answer at '${line}', and runs nothing behind it`, async () => {
+    it(`closes without a reply on the HTTP line '${line}' and ignores later commands`, async () => {
       const client = await open();
       client.send(`${line}\r\nSET attacked 1\r\n\r\n`);
       expect(`${await client.readUntilClosed()}`).to.equal('');
@@ -106,7 +106,7 @@ describe('protocol', () => {
     });
   }
 
-  it('puts requests together however they are cut', async () => {
+  it('reassembles a request that arrives one byte at a time', async () => {
     const client = await open();
     const request = encodeRequest('SET', 'cut', Buffer.from([0, 13, 10, 255]));
     for (const byte of request) {
@@ -116,7 +116,7 @@ describe('protocol', () => {
     expect(`${await client.receive(5)}`).to.equal('+OK\r\n');
   });
 
-  it('survives noise', async () => {
+  it('keeps serving after receiving random bytes', async () => {
     let seed = 1;
     const noise = Buffer.from(
       Array.from({ length: 64 * 1024 }, () => {
@@ -132,14 +132,14 @@ describe('protocol', () => {
     }
   });
 
-  it('survives connections that break off in the middle of a bulk', async () => {
+  it('keeps serving when connections are reset in the middle of a bulk string', async () => {
     for (const client of await openMany(100)) {
       client.send('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\nxxxx');
       client.socket.resetAndDestroy();
     }
   });
 
-  it('keeps no memory for what is only announced', async () => {
+  it('does not allocate memory for a declared length before the data arrives', async () => {
     const beforeBytes = residentBytes();
     for (const client of await openMany(50)) {
       client.send('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$536870912\r\nx');
@@ -150,7 +150,7 @@ describe('protocol', () => {
     expect(residentBytes() - beforeBytes).to.be.lessThan(60 * mebibyte);
   });
 
-  it('gives up a value that is larger than it may be at once', async () => {
+  it('rejects a bulk length above proto-max-bulk-len before the data arrives', async () => {
     await other.command('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
     const client = await open();
     client.send(`*2\r\n$4\r\nECHO\r\n$${mebibyte + 1}\r\n`);
@@ -160,7 +160,7 @@ describe('protocol', () => {
     await other.command('CONFIG', 'SET', 'proto-max-bulk-len', '512mb');
   });
 
-  it('closes a client whose one request passes client-query-buffer-limit', async () => {
+  it('disconnects a client whose request exceeds client-query-buffer-limit', async () => {
     await other.command('CONFIG', 'SET', 'client-query-buffer-limit', '1mb');
     const client = await open();
     client.send('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000000\r\n');
@@ -169,7 +169,7 @@ describe('protocol', () => {
     await other.command('CONFIG', 'SET', 'client-query-buffer-limit', '1gb');
   });
 
-  it('bounds what a client costs that asks for much and reads nothing', async () => {
+  it('bounds the memory used by clients that request large replies without reading them', async () => {
     await other.command('SET', 'large', 'x'.repeat(mebibyte));
     const beforeBytes = residentBytes();
     const clients = await openMany(4);
@@ -177,7 +177,7 @@ describe('protocol', () => {
       client.socket.pause();
       client.send('GET large\r\n'.repeat(100));
     }
-    // Each takes a turn of the server, in which it could do more for them.
+    // Each PING gives the server another event-loop tick in which it could buffer more replies.
     for (let turn = 0; turn < 100; turn += 1) await pingOfAnother();
     expect(residentBytes() - beforeBytes).to.be.lessThan(256 * mebibyte);
     for (const client of clients) {
@@ -187,7 +187,7 @@ describe('protocol', () => {
     }
   });
 
-  it('serves others while one sends a very long pipeline', async () => {
+  it('serves other clients while processing a very long pipeline', async () => {
     const client = await open();
     const count = 200_000;
     client.send('PING\r\n'.repeat(count));
@@ -197,7 +197,7 @@ describe('protocol', () => {
     expect(replies.equals(Buffer.from('+PONG\r\n'.repeat(count)))).to.equal(true);
   });
 
-  it('takes a value of 32 MiB, and gives it back', async () => {
+  it('stores and returns a 32 MiB value', async () => {
     const value = Buffer.alloc(32 * mebibyte, 'abcdefg');
     const client = await open();
     client.send(encodeRequest('SET', 'huge', value));
@@ -209,7 +209,7 @@ describe('protocol', () => {
     await other.command('DEL', 'huge');
   });
 
-  it('refuses clients beyond maxclients, and takes them when there is room again', async () => {
+  it('rejects connections beyond maxclients and accepts them once the limit is raised', async () => {
     const clients = await openMany(3);
     for (const client of clients) {
       client.send('PING\r\n');
@@ -224,7 +224,7 @@ describe('protocol', () => {
     expect(`${await taken.receive(7)}`).to.equal('+PONG\r\n');
   });
 
-  describe('before a client has given the password', () => {
+  describe('before authentication', () => {
     before(async () => {
       const client = await RawClient.connect(server().port);
       await client.command('CONFIG', 'SET', 'requirepass', 'secret');
@@ -238,7 +238,7 @@ describe('protocol', () => {
       await client.close();
     });
 
-    it('closes at a request of more than 10 arguments', async () => {
+    it('closes the connection on a request with more than 10 arguments', async () => {
       const client = await open();
       client.send('*11\r\n');
       expect(`${await client.readUntilClosed()}`).to.equal(
@@ -246,7 +246,7 @@ describe('protocol', () => {
       );
     });
 
-    it('closes at an argument of more than 16384 bytes', async () => {
+    it('closes the connection on an argument longer than 16384 bytes', async () => {
       const client = await open();
       client.send('*2\r\n$4\r\nAUTH\r\n$16385\r\n');
       expect(`${await client.readUntilClosed()}`).to.equal(
@@ -254,7 +254,7 @@ describe('protocol', () => {
       );
     });
 
-    it('answers nothing but NOAUTH, however much it asks for without reading', async () => {
+    it('bounds the memory used by a client that never reads its NOAUTH replies', async () => {
       const client = await open();
       client.socket.pause();
       const beforeBytes = residentBytes();
@@ -264,7 +264,7 @@ describe('protocol', () => {
     });
   });
 
-  /** Of the server, as the kernel counts it. */
+  /** Returns the resident set size of the server process. */
   function residentBytes(): number {
     const status = readFileSync(`/proc/${server().pid}/status`, 'utf8');
     return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) * 1024;

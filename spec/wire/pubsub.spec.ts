@@ -1,4 +1,6 @@
-/** Publish and subscribe beside redis-server: every byte that every connection gets. */
+/**
+ * Compares pub/sub and other pushed messages with redis-server, byte for byte on every connection.
+ */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { BasicClientSideCache, createClient } from 'redis';
@@ -8,7 +10,10 @@ import { until, useRing } from '../support/ring-process.ts';
 import { describeWith, run, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
 
-/** Each line has requests of one connection, with `;` between them; what all of them then got stands behind it. */
+/**
+ * Runs a script and records what every connection receives after each line. A line consists of a
+ * one-letter connection name and requests separated by `;`.
+ */
 async function observe(port: number, protocol: Protocol, dialogue: string): Promise<string[]> {
   const lines = dialogue
     .trim()
@@ -22,14 +27,15 @@ async function observe(port: number, protocol: Protocol, dialogue: string): Prom
       client.send(encodeRequest('HELLO', protocol));
     }
     const seen: string[] = [];
-    /** A PING would be queued there. */
+    /** Connections inside MULTI, where a marker PING would be queued. */
     const inBatch = new Set<string>();
     for (const [at, line] of ['- start', ...lines].entries()) {
       const requests = line.slice(2).split(' ; ');
       const words = requests.map((request) => splitInline(Buffer.from(request)) ?? []);
       const sent = Buffer.concat(words.map((request) => encodeRequest(...request)));
       clients.get(line.slice(0, 1))?.send(sent);
-      // First its own mark: then the others have been sent what it has caused.
+      // Ping the sender first. Once it has replied, any resulting messages have been sent to the
+      // others.
       if (line.endsWith(' MULTI')) inBatch.add(line.slice(0, 1));
       else if (/ (EXEC|RESET)$/.test(line)) inBatch.delete(line.slice(0, 1));
       const order = [...clients].sort(([a], [b]) => Number(b === line[0]) - Number(a === line[0]));
@@ -47,7 +53,7 @@ async function observe(port: number, protocol: Protocol, dialogue: string): Prom
   }
 }
 
-/** `e` hears every event; the keys and values are those of the scenario. */
+/** Connection `e` subscribes to all keyspace notifications, and connection `a` triggers them. */
 const events = `
     a CONFIG SET notify-keyspace-events KEA
     a CONFIG GET notify-keyspace-events
@@ -163,7 +169,7 @@ const events = `
     a CONFIG SET notify-keyspace-events ""
     a SET k v`;
 
-/** Without times, and the addresses of clients. */
+/** Masks timestamps, durations and client addresses. */
 function alike(line: string, text: string): string {
   const shown = text.replaceAll(/\d+\.\d{6} \[(\d+) 127[\d.:]+\]/g, 'TIME [$1 ADDRESS]');
   if (!/SLOWLOG GET|HISTOGRAM/.test(line)) return shown;
@@ -261,7 +267,7 @@ const dialogues: Readonly<Record<string, string>> = {
     a CLIENT TRACKING ON REDIRECT 999999
     a CLIENT TRACKING ON REDIRECT x
     a CLIENT TRACKING ON WHAT`,
-  'commands that others run': `
+  'MONITOR output': `
     m MONITOR
     m MONITOR ; MONITOR
     a SET key "a \\"b\\" \\x00\\n\\r\\t\\\\"
@@ -275,7 +281,7 @@ const dialogues: Readonly<Record<string, string>> = {
     a MULTI ; SET x 1 ; EXEC
     m RESET
     a GET key`,
-  'requests that took long': `
+  'SLOWLOG and LATENCY': `
     a CONFIG SET slowlog-log-slower-than 0
     a SLOWLOG RESET
     a SLOWLOG LEN
@@ -299,7 +305,7 @@ const dialogues: Readonly<Record<string, string>> = {
     a LATENCY RESET command
     a LATENCY HISTOGRAM nothing
     a LATENCY WHAT`,
-  'what a subscriber may say': `
+  'commands allowed while subscribed': `
     a SUBSCRIBE one
     a GET x
     a CLIENT ID x
@@ -310,7 +316,7 @@ const dialogues: Readonly<Record<string, string>> = {
     a RESET
     a GET x
     b PUBLISH one gone`,
-  'transactions and silence': `
+  'pub/sub in transactions, and invalid arguments': `
     a MULTI
     a SUBSCRIBE one
     a EXEC
@@ -324,13 +330,13 @@ const dialogues: Readonly<Record<string, string>> = {
     c PUBSUB
     c PUBSUB NOTHING
     c PUBSUB NUMPAT x`,
-  'commands as they are described': `
+  'COMMAND INFO for pub/sub and monitoring commands': `
     a COMMAND INFO subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe
     a COMMAND INFO publish spublish
     a COMMAND INFO monitor slowlog|get slowlog|len slowlog|reset latency|latest latency|reset`,
 };
 
-describeWith('redis-server', 'publish and subscribe beside redis-server', () => {
+describeWith('redis-server', 'pub/sub compared with redis-server', () => {
   const server = useServer();
   const redis = useRedis();
 
@@ -340,7 +346,7 @@ describeWith('redis-server', 'publish and subscribe beside redis-server', () => 
 
   for (const protocol of [2, 3] satisfies Protocol[]) {
     for (const [title, dialogue] of Object.entries(dialogues)) {
-      it(`answers the same bytes in RESP${protocol}: ${title}`, async () => {
+      it(`sends identical bytes in RESP${protocol}: ${title}`, async () => {
         const theirs = await observe(redis().port, protocol, dialogue);
         expect(await observe(server().port, protocol, dialogue)).to.deep.equal(theirs);
       });
@@ -351,7 +357,7 @@ describeWith('redis-server', 'publish and subscribe beside redis-server', () => 
     ['redis-server', () => redis().port],
     ['Redynamo', () => server().port],
   ] as const) {
-    it(`${name} tells a client of RESP2 of changes by way of another client`, async () => {
+    it(`${name} sends invalidations for a RESP2 client to its REDIRECT connection`, async () => {
       const [reader, listener] = await Promise.all([
         RawClient.connect(port()),
         RawClient.connect(port()),
@@ -371,7 +377,7 @@ describeWith('redis-server', 'publish and subscribe beside redis-server', () => 
 describe('a transaction that subscribes', () => {
   const server = useServer();
 
-  it('is answered before the first message comes', async () => {
+  it('receives the EXEC reply before the first published message', async () => {
     const client = await RawClient.connect(server().port, { undecoded: true });
     const lines = ['MULTI', 'SUBSCRIBE news', 'SET k v', 'PUBLISH news first', 'EXEC'];
     client.send(Buffer.from(lines.map((line) => `${line}\r\n`).join('')));
@@ -381,12 +387,12 @@ describe('a transaction that subscribes', () => {
   });
 });
 
-describe('publish and subscribe over a ring, with the clients of applications', function () {
+describe('pub/sub in a ring with real client libraries', function () {
   this.timeout(30_000);
   const ring = useRing({ nodes: 3 });
   const portOf = (node: number): number => ring().node(node).port;
 
-  it('ioredis and node-redis hear each other through different nodes', async () => {
+  it('delivers messages to ioredis and node-redis subscribers on different nodes', async () => {
     const heard: string[] = [];
     const [first, second] = [new Redis(portOf(0)), createClient({ socket: { port: portOf(1) } })];
     second.on('error', () => {});
@@ -397,13 +403,13 @@ describe('publish and subscribe over a ring, with the clients of applications', 
     const publisher = ring().node(2).client;
     expect(await publisher.publish('news:1', 'a')).to.equal(1);
     expect(await publisher.publish('news:2', 'b')).to.equal(2);
-    await until('all have heard', async () => heard.length === 3);
+    await until('all messages have arrived', async () => heard.length === 3);
     expect(heard.sort()).to.deep.equal(['news:1 a', 'news:2 b', 'news:2 b']);
     first.disconnect();
     second.destroy();
   });
 
-  it('INFO counts the channels and patterns that clients of its own node hear', async () => {
+  it('counts only the channels and patterns of local subscribers in INFO', async () => {
     const [first, second, far] = [new Redis(portOf(2)), new Redis(portOf(2)), new Redis(portOf(1))];
     const counts = async (): Promise<string> => {
       const stats = await ring().node(2).client.info('stats');
@@ -415,10 +421,10 @@ describe('publish and subscribe over a ring, with the clients of applications', 
     await first.unsubscribe();
     expect(await counts()).to.equal('pubsub_channels:1,pubsub_patterns:1,pubsubshard_channels:0');
     for (const client of [first, second, far]) client.disconnect();
-    await until('none is counted', async () => !/:[1-9]/.test(await counts()));
+    await until('the subscription counts are zero', async () => !/:[1-9]/.test(await counts()));
   });
 
-  it('node-redis drops from its cache what another node has changed', async () => {
+  it('invalidates the node-redis client-side cache after a write through another node', async () => {
     const cache = new BasicClientSideCache();
     const client = createClient({ socket: { port: portOf(0) }, RESP: 3, clientSideCache: cache });
     client.on('error', () => {});
@@ -429,12 +435,15 @@ describe('publish and subscribe over a ring, with the clients of applications', 
     expect(await client.get('cached')).to.equal('old');
     expect(cache.stats().hitCount).to.equal(1);
     await writer.set('cached', 'new');
-    await until('it is dropped', async () => (await client.get('cached')) === 'new');
+    await until(
+      'the cached value is invalidated',
+      async () => (await client.get('cached')) === 'new',
+    );
     client.destroy();
   });
 
   describeWith('python3-redis', 'redis-py', () => {
-    it('hears messages and keyspace events', async () => {
+    it('receives published messages and keyspace notifications', async () => {
       const script = `
 import redis
 listener = redis.Redis(port=${portOf(0)}).pubsub()

@@ -1,7 +1,7 @@
 /**
- * Random dialogues over few keys, so that commands meet what others left behind. Only what two
- * servers can answer alike: no clocks nearer than minutes, no random choice, and nothing of what is
- * meant to differ (`meant-to-differ.ts`).
+ * Generates random command sequences on a few keys, so that commands operate on each other's
+ * results. To keep two servers comparable, it avoids TTLs shorter than minutes, commands with
+ * random replies, and the known differences in `meant-to-differ.ts`.
  */
 import fc from 'fast-check';
 
@@ -32,7 +32,9 @@ const setOption = fc.constantFrom(
   'ZZ',
 );
 const condition = fc.constantFrom('NX', 'XX', 'GT', 'LT', 'ZZ');
-/** Two delays of 1000 s are the same or not by the millisecond in which each was asked for. */
+/**
+ * Excludes GT and LT: comparing two equal relative TTLs depends on the millisecond each was set.
+ */
 const equalCondition = condition.filter((name) => name !== 'GT' && name !== 'LT');
 const database = fc.constantFrom('0', '1', '99');
 
@@ -73,7 +75,8 @@ const commands: readonly (readonly Part[])[] = [
   ['EXPIRE', key, farExpiry, fc.array(equalCondition, { maxLength: 2 })],
   ['PEXPIREAT', key, fc.constantFrom('33177117420555', '33177117420556', '1'), condition],
   ['PEXPIREAT', key, fc.constantFrom('33177117420555', '33177117420556', '1')],
-  // Not TTL: what expires in a thousand years is not rounded so that a moment makes no difference.
+  // TTL is omitted: for an absolute expiry time, rounding cannot hide the delay between the
+  // servers.
   ['PERSIST', key],
   ['RENAME', key, key],
   ['RENAMENX', key, key],
@@ -91,7 +94,7 @@ const commands: readonly (readonly Part[])[] = [
   ['FOO', key.filter((name) => name.length === 1)],
 ];
 
-/** Lines in the notation of `support/transcript.ts`. */
+/** Random command lines in the notation of `support/transcript.ts`. */
 export const randomDialogue: fc.Arbitrary<string[]> = fc.array(
   fc.oneof(...commands.map((parts) => line(parts))),
   { minLength: 1, maxLength: 60, size: 'max' },

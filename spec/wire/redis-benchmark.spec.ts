@@ -1,4 +1,4 @@
-/** redis-benchmark 7, as everybody's first look at a server. */
+/** Tests that the default suite of redis-benchmark 7 runs cleanly. */
 import { expect } from 'chai';
 import { describeWith, run, useServer } from '../support/server-process.ts';
 

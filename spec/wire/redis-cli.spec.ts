@@ -1,4 +1,4 @@
-/** redis-cli 7 as a person uses it, and its tools. */
+/** Compatibility tests with redis-cli 7, including its scanning and diagnostic modes. */
 import { expect } from 'chai';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { Child, describeWith, type Exit, run, useServer } from '../support/server-process.ts';
@@ -22,7 +22,7 @@ describeWith('redis-cli', 'redis-cli', () => {
     await client.close();
   });
 
-  it('runs one command', async () => {
+  it('runs a command given on the command line', async () => {
     expect(await printed(['SET', 'a', 'b c'])).to.equal('OK\n');
     expect(await printed(['GET', 'a'])).to.equal('b c\n');
     expect(await printed(['--no-raw', 'GET', 'missing'])).to.equal('(nil)\n');
@@ -30,21 +30,21 @@ describeWith('redis-cli', 'redis-cli', () => {
     expect(await printed(['-n', '5', 'DBSIZE'])).to.equal('0\n');
   });
 
-  it('runs what it reads from its input, and shows mistakes', async () => {
+  it('runs commands from standard input and prints errors', async () => {
     const text = await printed([], 'SET n 1\nINCR n\nFOO bar\nDEL n\n');
     expect(text).to.equal(
       "OK\n2\nERR unknown command 'FOO', with args beginning with: 'bar' \n\n1\n",
     );
   });
 
-  it('speaks RESP3 with -3, and shows maps', async () => {
+  it('uses RESP3 with -3 and prints maps', async () => {
     expect(await printed(['-3', '--no-raw', 'CONFIG', 'GET', 'maxclients'])).to.equal(
       '1# "maxclients" => "10000"\n',
     );
     expect(await printed(['-3', '--no-raw', 'DYN.QUORUM'])).to.match(/"r" => \(integer\) 1/);
   });
 
-  it('gets the help of commands by COMMAND DOCS', async () => {
+  it('fetches command help with COMMAND DOCS', async () => {
     const text = await printed(['COMMAND', 'DOCS', 'set', 'dyn.put']);
     expect(text).to.include('Set the string value of a key').and.include('dyn.put');
   });
@@ -60,7 +60,7 @@ describeWith('redis-cli', 'redis-cli', () => {
     expect(await printed(['--memkeys'])).to.match(/Biggest string found '"key:299"' has \d+ bytes/);
   });
 
-  it('loads with --pipe', async () => {
+  it('bulk-loads keys with --pipe', async () => {
     const requests = Array.from({ length: 5000 }, (_, n) => encodeRequest('SET', `p:${n}`, n));
     const text = await printed(['-n', '2', '--pipe'], Buffer.concat(requests));
     expect(text).to.match(/errors: 0, replies: 5000/);
@@ -68,12 +68,12 @@ describeWith('redis-cli', 'redis-cli', () => {
     expect(await printed(['-n', '2', 'GET', 'p:4999'])).to.equal('4999\n');
   });
 
-  it('measures with --latency', async () => {
+  it('measures latency with --latency', async () => {
     const text = await printed(['--latency', '-i', '0.2']);
     expect(text).to.match(/^\d+ \d+ \d+\.\d+ \d+\n$/);
   });
 
-  it('watches with --stat', async () => {
+  it('prints live statistics with --stat', async () => {
     const args = ['-p', `${server().port}`, '--stat', '-i', '0.05'];
     const child = new Child('redis-cli', args);
     const line = /\n(?:\d+ +[\d.]+[BKMG] +\d+ +\d+ +\d+ \(\+\d+\) +\d+ *\n?){3}/;
@@ -81,13 +81,13 @@ describeWith('redis-cli', 'redis-cli', () => {
     await child.kill('SIGTERM');
   });
 
-  it('is told that this is no cluster', async () => {
+  it('gets an error from CLUSTER INFO when cluster mode is disabled', async () => {
     expect((await cli(['CLUSTER', 'INFO'])).stdout).to.equal(
       'ERR This instance has cluster support disabled\n',
     );
   });
 
-  it('shows siblings and contexts', async () => {
+  it('reads and resolves siblings with DYN.GET and DYN.PUT', async () => {
     const context = (await printed(['DYN.CONTEXT', 'GET', 'cart'])).trim();
     await printed(['DYN.PUT', 'cart', context, 'milk']);
     await printed(['DYN.PUT', 'cart', context, 'bread']);

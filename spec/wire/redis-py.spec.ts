@@ -1,4 +1,7 @@
-/** redis-py 4 (Debian's python3-redis): one script per rule, which prints nothing when it holds. */
+/**
+ * Compatibility tests with redis-py 4 (Debian's python3-redis). Each test is a Python script that
+ * prints nothing on success.
+ */
 import { expect } from 'chai';
 import { describeWith, run, useServer } from '../support/server-process.ts';
 
@@ -48,7 +51,7 @@ with r.pipeline() as p:
 r.mset({'s:%d' % n: n for n in range(300)})
 assert sorted(r.scan_iter('s:*', count=20)) == sorted(b's:%d' % n for n in range(300))`,
 
-  'takes a lock that others do not get, and that only its holder gives back': `
+  'acquires an exclusive lock that only its holder can release': `
 lock, other = r.lock('lock', timeout=1000), r.lock('lock', timeout=1000)
 assert lock.acquire(blocking=False)
 assert not other.acquire(blocking=False)
@@ -61,14 +64,14 @@ except redis.exceptions.LockNotOwnedError: pass
 lock.release()
 assert other.acquire(blocking=False)`,
 
-  'is told clearly that this is no cluster': `
+  'gets a clear error from RedisCluster when cluster mode is disabled': `
 try:
     redis.RedisCluster(host='127.0.0.1', port=port)
     assert False
 except redis.exceptions.RedisClusterException as e:
     assert 'Cluster mode is not enabled on this node' in str(e), e`,
 
-  'names its connection and uses a password and a database': `
+  'sets a client name, authenticates and selects a database': `
 r.config_set('requirepass', 'secret')
 try:
     inside = redis.Redis(port=port, password='secret', db=3, client_name='py')

@@ -1,4 +1,4 @@
-/** What every earlier release has stored is opened by this one, whole. */
+/** Tests that this build reads all data in directories written by earlier releases. */
 import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -11,7 +11,9 @@ import { temporaryDirectory } from '../support/server-process.ts';
 const fixtures = join(root, 'spec', 'fixtures');
 const releases = readdirSync(fixtures, { withFileTypes: true }).filter((one) => one.isDirectory());
 
-/** What `prefix` stands for was written before the process ended in that way. */
+/**
+ * Checks the string fixtures. `prefix` says whether their writer was then `stopped` or `killed`.
+ */
 async function expectStrings(client: RawClient, prefix: string): Promise<void> {
   const ask = (...words: readonly (string | Buffer)[]) => client.command(...words);
   expect(await ask('GET', `${prefix}:text`)).to.equal('a value');
@@ -31,7 +33,7 @@ async function expectStrings(client: RawClient, prefix: string): Promise<void> {
   expect(await ask('SELECT', '0')).to.equal('OK');
 }
 
-/** The elements of collections are records of their own. */
+/** Checks collections that store each element as a separate record. */
 async function expectCollections(client: RawClient, prefix: string): Promise<void> {
   const ask = (...words: readonly string[]) => client.command(...words);
   expect(await ask('HGETALL', `${prefix}:hash`)).to.have.members(['milk', '1', 'eggs', '3']);
@@ -52,7 +54,7 @@ async function expectCollections(client: RawClient, prefix: string): Promise<voi
   expect(await ask('SMEMBERS', `${prefix}:deleted`)).to.deep.equal(['back']);
 }
 
-/** Collections that were stored as a whole, with elements that were changed afterwards. */
+/** Checks collections that were stored as chunks and then had individual elements modified. */
 async function expectCrates(client: RawClient, prefix: string): Promise<void> {
   const names = Array.from({ length: 1100 }, (_, at) => `m${at}`);
   const members = [...names.filter((name) => name !== 'm7'), 'more'];
@@ -61,12 +63,12 @@ async function expectCrates(client: RawClient, prefix: string): Promise<void> {
   expect(await client.command('ZRANGE', `${prefix}:sorted`, '0', '-1')).to.deep.equal(sorted);
 }
 
-/** Elements that were taken for a client, and not known to have got there, go back. */
+/** Checks that popped elements whose delivery was never confirmed are requeued. */
 async function expectParcels(client: RawClient, prefix: string): Promise<void> {
   const [sorted, list] = [`${prefix}:sorted`, `${prefix}:list`];
   const areBack = async (): Promise<boolean> =>
     (await client.command('ZCARD', sorted)) === 1 && (await client.command('LLEN', list)) === 2;
-  await until('the elements are back', areBack);
+  await until('the elements are requeued', areBack);
   expect(await client.command('ZSCORE', sorted, 'taken')).to.equal('2.5');
   expect(await client.command('LRANGE', list, '0', '-1')).to.deep.equal(['taken', 'left']);
 }
@@ -75,7 +77,7 @@ async function expectLibraries(client: RawClient, prefix: string): Promise<void>
   expect(await client.command('FCALL', `${prefix}_get`, '1', `${prefix}:text`)).to.equal('a value');
 }
 
-/** By the name of the folder; the others hold strings. */
+/** The check for each fixture folder. Unlisted folders contain strings. */
 const contents: Readonly<Record<string, typeof expectStrings>> = {
   collections: expectCollections,
   crates: expectCrates,
@@ -89,7 +91,7 @@ const keysOf: Readonly<Record<string, number>> = {
   parcels: 2,
 };
 
-describe('the data of an earlier release', () => {
+describe('a data directory from an earlier release', () => {
   let node: RedynamoNode | undefined;
 
   afterEach(async () => {
@@ -102,7 +104,7 @@ describe('the data of an earlier release', () => {
       ['stopped', ['stopped']],
       ['killed', ['stopped', 'killed']],
     ] as const) {
-      it(`is all there: ${name}, ${end}`, async () => {
+      it(`opens without data loss: ${name}, ${end}`, async () => {
         const dir = temporaryDirectory();
         cpSync(join(fixtures, name, end), dir, { recursive: true });
         node = await start({ port: 0, bind: '127.0.0.1', dir, 'request-timeout-ms': 250 });

@@ -1,4 +1,4 @@
-/** A ring of real processes, as clients, operators and strangers meet it. */
+/** Tests replication, node failures and peer authentication on rings of real processes. */
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
 import { RingProcess, until, useRing } from '../support/ring-process.ts';
@@ -6,7 +6,7 @@ import { contentOf, errorsOf, refusals, SteadyLoad } from '../support/steady-loa
 
 const load = { connections: 10, everyMs: 10, commands: ['SET', 'SET', 'GET', 'GET'] } as const;
 
-/** How many nodes hold each key with its value. */
+/** Returns, for each key, the number of nodes that hold its expected value. */
 async function copies(ring: RingProcess, keys: readonly string[]): Promise<number[]> {
   const held = keys.map(() => 0);
   for (const node of ring.nodes) {
@@ -18,7 +18,9 @@ async function copies(ring: RingProcess, keys: readonly string[]): Promise<numbe
   return held;
 }
 
-/** Waits for the copies behind the acknowledgements. */
+/**
+ * Waits until each key has exactly `count` replicas, since replication continues after the reply.
+ */
 function allHeld(ring: RingProcess, keys: readonly string[], count: number): Promise<void> {
   return until(`each key is on ${count} nodes`, async () => {
     const held = await copies(ring, keys);
@@ -34,16 +36,16 @@ async function writeKeys(ring: RingProcess, count: number, prefix: string): Prom
   return keys;
 }
 
-/** Waits until clients have had so many answers more. */
+/** Waits until the workload has received the given number of additional successful replies. */
 async function goesOn({ samples }: SteadyLoad, answers = 300): Promise<void> {
   const from = samples.length;
   const answered = () => samples.slice(from).filter(({ error }) => error === '');
-  await until(`${answers} answers`, async () => answered().length >= answers);
+  await until(`${answers} more requests succeed`, async () => answered().length >= answers);
 }
 
 function seesUp(ring: RingProcess, at: number, count: number): Promise<void> {
   const { name } = ring.node(at);
-  return until(`${name} sees ${count} up`, async () => {
+  return until(`${name} sees ${count} members up`, async () => {
     return Number(await ring.node(at).info('members_up')) === count;
   });
 }
@@ -51,7 +53,7 @@ function seesUp(ring: RingProcess, at: number, count: number): Promise<void> {
 describe('a ring of three processes', () => {
   const ring = useRing({ nodes: 3 });
 
-  it('takes every key at every node and keeps it on all three', async () => {
+  it('accepts any key on any node and replicates it to all three', async () => {
     const keys = await writeKeys(ring(), 500, 'three');
     for (const { client } of ring().nodes) {
       expect(await client.mget(keys)).to.deep.equal(keys.map(contentOf));
@@ -59,7 +61,7 @@ describe('a ring of three processes', () => {
     await allHeld(ring(), keys, 3);
   });
 
-  it('gives each node its share of partitions and of first places', async () => {
+  it('gives every node all partitions and makes it coordinator of a third of them', async () => {
     const members = await ring().node(2).members();
     expect(members.map(({ name }) => name).sort()).to.deep.equal(['n1', 'n2', 'n3']);
     for (const { partitions, first } of members) {
@@ -68,7 +70,7 @@ describe('a ring of three processes', () => {
     }
   });
 
-  it('counts one winner where many race', async () => {
+  it('lets exactly one concurrent SET NX succeed across the nodes', async () => {
     const race = (round: number) =>
       ring().nodes.map(({ client }, at) => client.set(`race:${round}`, at, 'NX'));
     for (let round = 0; round < 50; round += 1) {
@@ -77,7 +79,7 @@ describe('a ring of three processes', () => {
     }
   });
 
-  it('counts every increment once', async () => {
+  it('applies concurrent INCRs from all nodes exactly once', async () => {
     const increments = Array.from({ length: 300 }, (_, at) =>
       ring()
         .node(at % 3)
@@ -87,7 +89,7 @@ describe('a ring of three processes', () => {
     expect(found).to.deep.equal(found.map((_, at) => at + 1));
   });
 
-  it('refuses strangers on the peer port, says so once, and goes on', async () => {
+  it('rejects garbage on the peer port without repeating warnings, and keeps serving', async () => {
     const node = ring().node(0);
     const before = node.log.length;
     const noise = [Buffer.from('*1\r\n$4\r\nPING\r\n'), Buffer.alloc(100_000, 0xff), Buffer.of(0)];
@@ -106,7 +108,7 @@ describe('a ring of three processes', () => {
 describe('a ring that is restarted node by node', () => {
   const ring = useRing({ nodes: 3 });
 
-  it('refuses nothing at the others, if each waits for the one before to be serving', async () => {
+  it('rejects no request on the other nodes during a rolling restart', async () => {
     for (const index of [0, 1]) {
       const others = ring().nodes.filter((_, other) => other !== index);
       const work = new SteadyLoad(others, { ...load, name: `restart${index}` }).start();
@@ -121,7 +123,7 @@ describe('a ring that is restarted node by node', () => {
     }
   });
 
-  it('says at a node that cannot reach its quorum why it serves nobody, also to PING', async () => {
+  it('replies to PING with CLUSTERDOWN on a node that cannot reach a quorum', async () => {
     await Promise.all([ring().node(0).kill('SIGKILL'), ring().node(1).kill('SIGKILL')]);
     const client = await RawClient.connect(ring().node(2).port);
     const reply = 'CLUSTERDOWN need 2 replicas, 1 reachable';
@@ -136,11 +138,11 @@ describe('a ring that is restarted node by node', () => {
 describe('a ring of five processes', () => {
   const ring = useRing({ nodes: 5 });
 
-  it('keeps each key on three of them', async () => {
+  it('stores each key on exactly three nodes', async () => {
     await allHeld(ring(), await writeKeys(ring(), 300, 'five'), 3);
   });
 
-  it('loses nobody but the clients of a node that is killed, and fills it when it is back', async () => {
+  it('keeps serving on the other nodes when one is killed, and catches it up after its restart', async () => {
     const work = new SteadyLoad(ring().nodes, load).start();
     await goesOn(work);
     await ring().node(2).kill('SIGKILL');
@@ -156,7 +158,7 @@ describe('a ring of five processes', () => {
     await allHeld(ring(), work.acknowledged, 3);
   });
 
-  it('loses nobody but the clients of a node that is paused, and fills it when it goes on', async () => {
+  it('keeps serving on the other nodes when one is paused, and catches it up when it resumes', async () => {
     const work = new SteadyLoad(ring().nodes, load).start();
     await goesOn(work);
     await ring().node(1).kill('SIGSTOP');
@@ -171,7 +173,7 @@ describe('a ring of five processes', () => {
     await allHeld(ring(), work.acknowledged, 3);
   });
 
-  it('forms again from its disks when all are killed at once, with every write', async () => {
+  it('recovers its membership and every acknowledged write after all nodes are killed', async () => {
     const work = new SteadyLoad(ring().nodes, { ...load, everyMs: 0 }).start();
     await goesOn(work);
     await ring().killAll('SIGKILL');
@@ -183,7 +185,7 @@ describe('a ring of five processes', () => {
 });
 
 describe('a ring of two processes', () => {
-  it('goes on alone with quorum 2 1 1, whichever dies, and is whole again afterwards', async () => {
+  it('survives the loss of either node with quorum 2 1 1, and restores both replicas afterwards', async () => {
     const ring = await RingProcess.start({ nodes: 2, directives: ['--quorum', '2', '1', '1'] });
     const keys: string[] = [];
     for (const [dead, survivor] of [
@@ -206,7 +208,7 @@ describe('a ring of two processes', () => {
     await ring.remove();
   });
 
-  it('warns that the default quorum stops when either dies, and names the remedy', async () => {
+  it('warns that the default quorum tolerates no failure, and suggests quorum 2 1 1', async () => {
     const ring = await RingProcess.start({ nodes: 2 });
     for (const { log } of ring.nodes) expect(log).to.match(/"level":"warning".*quorum 2 1 1/);
     await ring.remove();
@@ -217,18 +219,21 @@ describe('a peer port with a secret', () => {
   const ring = useRing({ nodes: 2, directives: ['--peer-secret', 'open sesame'] });
 
   for (const [what, reason, directives] of [
-    ['another secret', /"level":"warning".*secret/, ['--peer-secret', 'wrong']],
+    ['the wrong secret', /"level":"warning".*secret/, ['--peer-secret', 'wrong']],
     ['no secret', /"level":"warning".*secret/, []],
     [
-      'another cluster name',
+      'a different cluster name',
       /"level":"warning".*cluster.name/,
       ['--peer-secret', 'open sesame', '--cluster-name', 'other'],
     ],
   ] as const) {
-    it(`refuses a node with ${what}, in both logs, and nothing changes`, async () => {
+    it(`rejects a node with ${what} and logs the reason on both sides`, async () => {
       const node = ring().node(0);
       const stranger = await RingProcess.spawnStranger(ring(), directives);
-      await until('both say why', async () => reason.test(node.log) && reason.test(stranger.log));
+      await until(
+        'both nodes log the reason',
+        async () => reason.test(node.log) && reason.test(stranger.log),
+      );
       await stranger.kill('SIGKILL');
       expect(await node.members()).to.have.lengthOf(2);
       expect(await ring().node(1).client.set('still', 'fine')).to.equal('OK');

@@ -27,7 +27,7 @@ describe('a rolling upgrade from the previous release', () => {
   let ring: RingProcess;
   let upgraded = 0;
   let items = 0;
-  /** One hash tag per node, for which that node is the first owner. */
+  /** For each node, a hash tag whose keys that node coordinates. */
   const tags = new Map<string, string>();
 
   /** Adds an item to every key through each node, and counts the items through the next node. */

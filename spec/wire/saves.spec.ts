@@ -1,4 +1,4 @@
-/** All data in one file that Redis reads, and the other way round. */
+/** Tests exporting all data to an RDB file and importing it, including to and from Redis. */
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -66,7 +66,7 @@ const messageOf = (reply: RawReply): string => (reply instanceof Error ? reply.m
 describe('SAVE and DYN.LOAD', () => {
   const server = useServer();
 
-  it('write and read a file; what is there stays, unless it is to be replaced', async () => {
+  it('round-trip all data, and overwrite existing keys only with REPLACE', async () => {
     const { port } = server();
     await ask(port, writes);
     const expected = await ask(port, reads);
@@ -79,7 +79,7 @@ describe('SAVE and DYN.LOAD', () => {
     expect(await ask(port, reads)).to.deep.equal(expected);
   });
 
-  it('store nothing of a damaged file', async () => {
+  it('load nothing from a corrupt file', async () => {
     const { port, dir } = server();
     await only(port, 'SET', 'text', 'v');
     await only(port, 'SAVE');
@@ -93,7 +93,7 @@ describe('SAVE and DYN.LOAD', () => {
     }
   });
 
-  it('overwrite no file but a dump', async () => {
+  it('refuse to overwrite a file that is not an RDB dump', async () => {
     const { port, dir } = server();
     writeFileSync(join(dir, 'notes.txt'), 'mine');
     await only(port, 'CONFIG', 'SET', 'dbfilename', 'notes.txt');
@@ -108,7 +108,7 @@ describe('SAVE and DYN.LOAD', () => {
 describe('BGSAVE', () => {
   const ring = useRing({ nodes: 3 });
 
-  it('writes the data of the whole ring, behind the back of its clients', async () => {
+  it('saves the data of the whole ring in the background', async () => {
     const [first, second] = ring().nodes;
     const port = first?.port ?? 0;
     await ask(port, writes);
@@ -124,10 +124,10 @@ describe('BGSAVE', () => {
   });
 });
 
-describe('SAVE in a ring that shows itself as a Redis Cluster', () => {
+describe('SAVE in Redis Cluster mode', () => {
   const ring = useRing({ nodes: 3, directives: ['--cluster-enabled', 'yes'] });
 
-  it('writes the slots of all masters', async () => {
+  it('includes the keys of all masters', async () => {
     const port = ring().nodes[0]?.port ?? 0;
     const keys = Array.from({ length: 100 }, (_, n) => `k${n}`);
     await only(port, 'MSET', ...keys.flatMap((key) => [key, key]));
@@ -142,7 +142,7 @@ describeWith('redis-server', 'a dump file', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('moves all data to Redis, and back', async () => {
+  it('transfers all data to redis-server and back', async () => {
     const { port, dir } = server();
     const file = join(dir, 'dump.rdb');
     const [, redisDir] = (await only(redis().port, 'CONFIG', 'GET', 'dir')) as string[];

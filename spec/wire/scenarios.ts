@@ -1,11 +1,11 @@
 /**
- * Dialogues for the comparison with redis-server (`differential.spec.ts`): for each command what it
- * does, its options and their mistakes, and the limits. The notation is that of
- * `support/transcript.ts`. Every dialogue begins with an empty db 0 and new connections.
+ * Scenarios that `differential.spec.ts` compares with redis-server. They cover each command's
+ * behaviour, options, errors and boundary values, in the notation of `support/transcript.ts`. Each
+ * scenario starts with an empty db 0 and new connections.
  */
 const { raw } = String;
 
-/** Requests whose keys are asked for. */
+/** Requests to pass to COMMAND GETKEYS and COMMAND GETKEYSANDFLAGS. */
 const whatKeys = [
   ...['GET a', 'SET a 1', 'SET a get', 'SET a 1 GET', 'MSET a 1 b 2', 'DEL a b', 'EXISTS a'],
   ...['BITFIELD a GET u8 0', 'BITFIELD a GET u8 0 SET u8 0 1', 'PFCOUNT a b', 'BITOP NOT a b'],
@@ -612,7 +612,7 @@ export const scenarios: { readonly [title: string]: string } = {
     PEXPIREAT a 33177117420556 GT
     EXPIREAT a 33177117420 LT XX
     PEXPIRETIME a`,
-  'a key is gone when its time is up': raw`
+  'an expired key is treated as missing': raw`
     SET a 1 PX 20
     SET b 1 PX 30
     SET c 1
@@ -1184,7 +1184,7 @@ export const scenarios: { readonly [title: string]: string } = {
     CLIENT TRACKING OFF
     CLIENT TRACKING ON BCAST
     CLIENT TRACKINGINFO`,
-  'a transaction that empties what it has written': raw`
+  'FLUSHDB in a transaction discards the earlier writes of that transaction': raw`
     MULTI
     ZINCRBY z 1 a
     RPUSH l 1
@@ -1292,16 +1292,16 @@ export const scenarios: { readonly [title: string]: string } = {
     MODULE LIST x
     MODULE
     COMMAND HELP x`,
-  'what operators say for the good of the server has nothing to do': raw`
+  'REPLICAOF NO ONE, MEMORY PURGE and BGREWRITEAOF are accepted as no-ops': raw`
     COMMAND INFO replicaof slaveof bgrewriteaof memory|purge
     REPLICAOF NO ONE
     SLAVEOF no one
     MEMORY PURGE
     BGREWRITEAOF`,
-  'the keys of a request': whatKeys
+  'COMMAND GETKEYS and GETKEYSANDFLAGS': whatKeys
     .flatMap((request) => [`COMMAND GETKEYS ${request}`, `COMMAND GETKEYSANDFLAGS ${request}`])
     .join('\n'),
-  'what Redis knows and this version does not is an error, and the connection stays': raw`
+  'an unknown command returns an error and keeps the connection open': raw`
     FOO
     foo bar
     FOO a b c d e f g h i j k l m n o p q r s t u v w x y z a b c d e f g h i j k l m n o p q r s
@@ -1312,7 +1312,7 @@ export const scenarios: { readonly [title: string]: string } = {
     FOO 0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890 x
     "G\nT" a
     PING`,
-  'what a server that is no cluster says': raw`
+  'cluster commands when cluster mode is disabled': raw`
     CLUSTER INFO
     CLUSTER SLOTS
     CLUSTER NODES
@@ -1343,7 +1343,7 @@ export const scenarios: { readonly [title: string]: string } = {
     SHUTDOWN NOSAVE SAVE
     SHUTDOWN ABORT
     SHUTDOWN ABORT NOSAVE`,
-  'errors are counted by their first word': raw`
+  'INFO errorstats counts errors by prefix': raw`
     CONFIG RESETSTAT
     FOO
     GET
@@ -1359,7 +1359,7 @@ export const scenarios: { readonly [title: string]: string } = {
     { length: 400 },
     (_, i) => ['INCR n', `SET k${i % 7} ${i}`, `GET k${i % 5}`, `APPEND s x`, `MGET n k1 s`][i % 5],
   ).join('\n'),
-  'EVAL: values in and out': raw`
+  'EVAL converts values between Lua and RESP': raw`
     EVAL "return {KEYS[1], ARGV[1], 1.9, 'x', {ok='fine'}, {1, {2}}, nil, 3}" 1 a b
     EVAL "return {1, false, 3}" 0
     EVAL "return true" 0
@@ -1379,7 +1379,7 @@ export const scenarios: { readonly [title: string]: string } = {
     EVAL "return redis.call('keys', 'k*')" 0
     EVAL "return redis.call('dbsize')" 0
     DBSIZE`,
-  'EVAL: mistakes': raw`
+  'EVAL with invalid arguments and failing scripts': raw`
     EVAL
     EVAL "return 1"
     EVAL "return 1" x
@@ -1455,7 +1455,7 @@ export const scenarios: { readonly [title: string]: string } = {
     FUNCTION LOAD "#!lua name=names\nredis.register_function('adD', function() return 1 end)"
     FUNCTION FLUSH
     FUNCTION KILL`,
-  'scripts that a transaction forgets': raw`
+  'SCRIPT FLUSH inside a transaction': raw`
     SCRIPT LOAD "return 42"
     MULTI
     EVALSHA 1fa00e76656cc152ad327c13fe365858fd7be306 0
@@ -1469,13 +1469,13 @@ export const scenarios: { readonly [title: string]: string } = {
     KEYS none
     EXEC
     EVALSHA 1fa00e76656cc152ad327c13fe365858fd7be306 0`,
-  'the names and flags of functions, and lines with a zero': raw`
+  'function names and flags, and NUL bytes in status and error replies': raw`
     FUNCTION LOAD REPLACE "#!lua name=lib\nredis.register_function{function_name='Fails', flags={'allow-stale', 'no-writes'}, callback=function() error('no') end}"
     FCALL fails 0
     FUNCTION LIST
     FUNCTION FLUSH
     EVAL "return {{ok='a\\0b'}, {err='c\\0d'}}" 0`,
-  'function libraries that a transaction changes': raw`
+  'loading and deleting function libraries inside a transaction': raw`
     MULTI
     FUNCTION LOAD "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
     FCALL one 0
@@ -1502,7 +1502,7 @@ export const scenarios: { readonly [title: string]: string } = {
     EVAL "local now = redis.call('time') return redis.call('sadd', KEYS[1], now[1] .. now[2])" 1 k
     EVAL "local now = redis.call('time') return redis.call('sadd', KEYS[1], now[1] .. now[2])" 1 k
     EXEC`,
-  'a script among the commands of a transaction': raw`
+  'EVAL mixed with other commands in a transaction': raw`
     MULTI
     SET k 1
     EVAL "return redis.call('incr', KEYS[1])" 1 k
@@ -1512,37 +1512,40 @@ export const scenarios: { readonly [title: string]: string } = {
     EXEC`,
 };
 
-/** Raw input, sent as it is; the connection is closed behind it (half, so that replies still come). */
+/**
+ * Raw protocol input. The client sends it unchanged, half-closes the connection and reads the
+ * replies.
+ */
 export const inputs: { readonly [title: string]: string } = {
   'inline requests': 'PING\r\nSET a 1\nGET a\r\n',
   'inline quotes': 'SET a "x\\x41\\n\\"y"\r\nGET a\r\nSET \'it\\\'s\' b\r\nGET "it\'s"\r\n',
   'unbalanced quotes': 'SET a "x\r\nPING\r\n',
-  'text behind a closing quote': 'SET a "x"y\r\nPING\r\n',
+  'text after a closing quote': 'SET a "x"y\r\nPING\r\n',
   'empty lines and empty arrays': '\r\n\n*0\r\n*-1\r\n*-5\r\n   \r\nPING\r\n',
   'inline and multibulk in one packet': 'PING\r\n*1\r\n$4\r\nPING\r\nPING a\r\n',
-  'a count that is no number': '*abc\r\nPING\r\n',
-  'a count that is empty': '*\r\nPING\r\n',
-  'a count with a sign': '*+1\r\n$4\r\nPING\r\n',
-  'a count with a blank': '* 1\r\n$4\r\nPING\r\n',
-  'a count with leading zeros': '*01\r\n$4\r\nPING\r\n',
-  'a count beyond the integers': '*99999999999999999999\r\nPING\r\n',
-  'a count above 2^31-1': '*2147483648\r\n',
-  'a bulk that is none': '*1\r\nPING\r\n',
-  'a bulk that is an integer': '*2\r\n$3\r\nGET\r\n:5\r\n',
-  'a negative bulk': '*1\r\n$-1\r\nPING\r\n',
-  'a bulk length that is no number': '*1\r\n$x\r\nPING\r\n',
+  'a non-numeric array length': '*abc\r\nPING\r\n',
+  'an empty array length': '*\r\nPING\r\n',
+  'an array length with a plus sign': '*+1\r\n$4\r\nPING\r\n',
+  'an array length with a leading space': '* 1\r\n$4\r\nPING\r\n',
+  'an array length with leading zeros': '*01\r\n$4\r\nPING\r\n',
+  'an array length that overflows 64 bits': '*99999999999999999999\r\nPING\r\n',
+  'an array length above 2^31-1': '*2147483648\r\n',
+  'an argument without a bulk header': '*1\r\nPING\r\n',
+  'an integer in place of a bulk string': '*2\r\n$3\r\nGET\r\n:5\r\n',
+  'a negative bulk length': '*1\r\n$-1\r\nPING\r\n',
+  'a non-numeric bulk length': '*1\r\n$x\r\nPING\r\n',
   'an empty bulk length': '*1\r\n$\r\nPING\r\n',
-  'a bulk above proto-max-bulk-len': '*1\r\n$536870913\r\n',
-  'a bulk length beyond the integers': '*1\r\n$99999999999999999999\r\n',
-  'an empty bulk': '*2\r\n$4\r\nPING\r\n$0\r\n\r\n',
+  'a bulk length above proto-max-bulk-len': '*1\r\n$536870913\r\n',
+  'a bulk length that overflows 64 bits': '*1\r\n$99999999999999999999\r\n',
+  'an empty bulk string': '*2\r\n$4\r\nPING\r\n$0\r\n\r\n',
   'an empty command name': '*1\r\n$0\r\n\r\nPING\r\n',
-  'requests before a mistake are answered': '*1\r\n$4\r\nPING\r\n*1\r\n$x\r\nPING\r\n',
-  'a bulk longer than its length': '*2\r\n$4\r\nECHO\r\n$2\r\nabcd\r\nPING\r\n',
-  'a request that ends too early': '*2\r\n$3\r\nGET\r\n$5\r\nab',
-  'headers ended by LF alone': '*1\n$4\nPING\nPING\r\n',
-  'a reply as a request': '+PONG\r\n:1\r\n-ERR\r\n',
-  'QUIT, and what follows': 'PING\r\nQUIT\r\nPING\r\n',
-  'too much inline': `${'x'.repeat(70_000)}`,
-  'a very long count': `*${'1'.repeat(70_000)}`,
+  'a valid request followed by a protocol error': '*1\r\n$4\r\nPING\r\n*1\r\n$x\r\nPING\r\n',
+  'a bulk string longer than its declared length': '*2\r\n$4\r\nECHO\r\n$2\r\nabcd\r\nPING\r\n',
+  'a truncated request': '*2\r\n$3\r\nGET\r\n$5\r\nab',
+  'headers terminated by LF without CR': '*1\n$4\nPING\nPING\r\n',
+  'RESP replies sent as requests': '+PONG\r\n:1\r\n-ERR\r\n',
+  'a command pipelined after QUIT': 'PING\r\nQUIT\r\nPING\r\n',
+  'an oversized inline request': `${'x'.repeat(70_000)}`,
+  'a very long array header': `*${'1'.repeat(70_000)}`,
   'a very long bulk header': `*1\r\n$${'1'.repeat(70_000)}`,
 };

@@ -1,11 +1,11 @@
-/** Scripts that run again, or together with others, without their clients knowing. */
+/** Tests that re-executing or batching scripts internally is invisible to clients. */
 import { expect } from 'chai';
 import { useRing } from '../support/ring-process.ts';
 
 const directives = ['--request-timeout-ms', '20000'];
 
 for (const nodes of [1, 3]) {
-  describe(`a script that adds up undeclared keys from the disk, on ${nodes} nodes`, () => {
+  describe(`a script that sums uncached, undeclared keys (${nodes} nodes)`, () => {
     const ring = useRing({ nodes, directives });
     const kinds = {
       strings: { write: "'set', key, i", read: "'get', key" },
@@ -15,7 +15,9 @@ for (const nodes of [1, 3]) {
     const forEachKey = (kind: string, statement: string): string =>
       `for i = 1, 50 do local key = '${kind}' .. i ${statement} end`;
 
-    /** At keys, by all nodes. Void runs count too. */
+    /**
+     * Returns the total number of key lookups on all nodes, including those of speculative runs.
+     */
     async function looks(): Promise<number> {
       const stats = await Promise.all(ring().nodes.map(({ client }) => client.info('stats')));
       const counts = [...stats.join('').matchAll(/keyspace_(?:hits|misses):(\d+)/g)];
@@ -33,7 +35,7 @@ for (const nodes of [1, 3]) {
     });
 
     for (const [kind, { read }] of Object.entries(kinds)) {
-      it(`does not run again for each of them: ${kind}`, async () => {
+      it(`is not re-executed once for every key that it loads: ${kind}`, async () => {
         const loop = forEachKey(kind, `sum = sum + redis.call(${read})`);
         const script = `local sum = 0 ${loop} return sum`;
         const before = await looks();
@@ -44,7 +46,7 @@ for (const nodes of [1, 3]) {
   });
 }
 
-describe('a script in a pipeline over a ring', () => {
+describe('a pipelined script in a ring', () => {
   const ring = useRing({ nodes: 4, directives });
   const count = "return redis.call('incr', KEYS[1])";
   const failures = {
@@ -52,7 +54,7 @@ describe('a script in a pipeline over a ring', () => {
     'stack overflow': "redis.call('flushdb') local function f() return 1 + f() end f()",
   };
   for (const [text, failing] of Object.entries(failures)) {
-    it(`fails alone: ${text}`, async () => {
+    it(`fails with ${text} without affecting the other scripts in the pipeline`, async () => {
       for (const { client } of ring().nodes) {
         await client.del('n');
         const pipeline = client.pipeline();

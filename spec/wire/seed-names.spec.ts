@@ -1,4 +1,6 @@
-/** Processes with one configuration and one seed name form one ring. */
+/**
+ * Tests that nodes with identical configuration and a single DNS seed name form exactly one ring.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -7,7 +9,10 @@ import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server
 
 const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 
-/** A preloaded module under which nodes.test lists `host` first, and at first nothing else. */
+/**
+ * Returns a preload script that mocks DNS for nodes.test. The first lookup returns only `host`;
+ * later lookups return all addresses, with `host` first.
+ */
 function mockResolver(host: string): string {
   const ordered = [host, ...hosts.filter((other) => other !== host)];
   return `

@@ -1,4 +1,4 @@
-/** Every command on sets, with its mistakes and limits. */
+/** Compares every set command with redis-server, including errors and boundary values. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -40,7 +40,7 @@ const scenarios = {
     SMISMEMBER a
     SMEMBERS
     SMEMBERS a b`,
-  'integers are listed in their order': raw`
+  'integer members are returned in numeric order': raw`
     SADD a 10 9 -1 -10 0 100 9223372036854775807 -9223372036854775808 -9223372036854775807 99
     SMEMBERS a
     SRANDMEMBER a 100
@@ -66,7 +66,7 @@ const scenarios = {
     @SMEMBERS d
     SADD e -0 1
     @SMEMBERS e`,
-  'keys of other types': raw`
+  'set commands on keys of the wrong type': raw`
     SET s v
     HSET h f v
     SADD a x
@@ -246,7 +246,7 @@ const scenarios = {
     SADD b x y z
     @SSCAN b 0
     @SSCAN b 0 MATCH [xy] COUNT 100`,
-  'in transactions and scripts': raw`
+  'set commands in transactions and scripts': raw`
     MULTI
     SADD a 1 2
     SADD a 2 3
@@ -282,7 +282,7 @@ const member = fc.constantFrom('1', '2', '3', '-4', '50', '600');
 const members = fc.array(member, { minLength: 1, maxLength: 4 });
 const keys = fc.array(key, { minLength: 1, maxLength: 3 });
 
-/** Integers alone, because Redis shows others in no order. */
+/** Uses only integer members, because Redis returns other sets in an unspecified order. */
 const random = fc.array(
   fc.oneof(
     { arbitrary: line(['SADD', key, members]), weight: 6 },
@@ -308,7 +308,7 @@ const random = fc.array(
 
 compareWithRedis('Sets', { scenarios, random, events: 'An' });
 
-describe('Picks that may repeat', () => {
+describe('Random sampling with a negative count', () => {
   const server = useServer();
 
   for (const [fill, pick] of [
@@ -316,7 +316,7 @@ describe('Picks that may repeat', () => {
     ['HSET b x 1', 'HRANDFIELD b -2000001 WITHVALUES'],
     ['ZADD c 1 x', 'ZRANDMEMBER c -2000001 WITHSCORES'],
   ]) {
-    it(`are refused beyond two million: ${pick}`, async () => {
+    it(`rejects a request for more than two million elements: ${pick}`, async () => {
       const answers = await transcribe(server().port, 2, `${fill}\n${pick}`);
       expect(answers.at(-1)).to.contain('at most 2000000 can be had at once');
     });

@@ -1,6 +1,7 @@
 /**
- * Random dialogues of several clients, beside redis-server: they wait for keys, keep what they have
- * read (CLIENT TRACKING), and change what the others wait for and keep.
+ * Compares random multi-client command sequences with redis-server. The clients block on keys,
+ * track the keys they read (CLIENT TRACKING), and modify the keys that others are blocked on or
+ * tracking.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -44,7 +45,10 @@ const dialogue = fc.array(fc.tuple(fc.nat(clientsCount - 1), request), {
   size: 'max',
 });
 
-/** If it never comes true, the comparison behind it shows what is missing. */
+/**
+ * Waits for a condition. A timeout is not an error, because the next assertion shows what is
+ * missing.
+ */
 async function until(isSo: () => boolean): Promise<void> {
   const endMs = performance.now() + patienceMs;
   while (!isSo() && performance.now() < endMs) {
@@ -52,9 +56,9 @@ async function until(isSo: () => boolean): Promise<void> {
   }
 }
 
-/** A connection in RESP3, and all that it was sent. */
+/** A RESP3 connection that records everything it receives. */
 class Listener {
-  /** Requests that were sent. */
+  /** Number of requests sent. */
   asked = 0;
   readonly #client: RawClient;
 
@@ -87,7 +91,7 @@ class Listener {
     return this.#frames.filter((frame) => !frame.startsWith('>'));
   }
 
-  /** Messages that no request asked for; those of one command come in any order. */
+  /** Push messages, sorted because one command may trigger them in any order. */
   get messages(): readonly string[] {
     return this.#frames.filter((frame) => frame.startsWith('>')).sort();
   }
@@ -101,7 +105,7 @@ class Listener {
   }
 }
 
-/** A server that was emptied, with its clients. */
+/** The clients of one freshly flushed server. */
 class Side {
   readonly clients: readonly Listener[];
   readonly #control: Listener;
@@ -124,15 +128,15 @@ class Side {
   }
 
   /**
-   * What was asked has been answered, unless its client waits for a key: a server may read the first
-   * of these before it, and answer the second in the same turn.
+   * Waits until every non-blocked request has been answered. This takes three PINGs: the server may
+   * read the first before the request, and reply to the second in the same tick as the request.
    */
   async settle(): Promise<void> {
     for (let round = 0; round < 3; round += 1) await this.#control.answer('PING');
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Without the reply to HELLO, which tells the servers apart. */
+  /** Everything each client received, except the server-specific HELLO reply. */
   get heard(): readonly (readonly string[])[] {
     return this.clients.map(({ replies, messages }) => [...replies.slice(1), ...messages]);
   }
@@ -146,7 +150,7 @@ describeWith('redis-server', 'Several clients', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('are answered, woken and told of changes as by redis-server', async () => {
+  it('receive the same replies, wakeups and invalidations as on redis-server', async () => {
     await fc.assert(
       fc.asyncProperty(dialogue, async (steps) => {
         const theirs = await Side.begin(redis().port);

@@ -1,4 +1,4 @@
-/** SORT and SORT_RO. */
+/** Compares SORT and SORT_RO with redis-server. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { line } from './random-dialogue.ts';
@@ -6,7 +6,7 @@ import { line } from './random-dialogue.ts';
 const { raw } = String;
 
 const scenarios = {
-  'lists, sets and sorted sets': raw`
+  'sorting lists, sets and sorted sets': raw`
     RPUSH l 3 1 2 10 -5 1.5 1e1 " 4" 0x10
     SORT l
     SORT l DESC
@@ -44,7 +44,7 @@ const scenarios = {
     SORT_RO l LIMIT 0 3 DESC
     SORT_RO l STORE d
     EVAL "return redis.call('sort', KEYS[1], 'by', 'nosort')" 1 s`,
-  'weights and values of other keys': raw`
+  'SORT with BY and GET patterns': raw`
     RPUSH l 1 2 3 4
     MSET w_1 30 w_2 10 w_3 20 n_1 one n_2 two n_3 three
     SORT l BY w_*
@@ -108,7 +108,7 @@ const option = fc.oneof(
   limit,
   fc.constantFrom('DESC', 'ASC', 'GET #', 'GET w_*', 'GET h_*->a', 'STORE d'),
 );
-/** Not ALPHA with BY: elements without a weight come in no order of their own. */
+/** ALPHA is not combined with BY, because elements without a weight then have no defined order. */
 const by = fc.constantFrom('', 'ALPHA', 'BY w_*', 'BY h_*->a');
 const random = fc.array(
   fc.oneof(

@@ -1,4 +1,4 @@
-/** Every command on sorted sets, with its mistakes and limits. */
+/** Compares every sorted set command with redis-server, including errors and boundary values. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -8,7 +8,7 @@ import { line } from './random-dialogue.ts';
 
 const { raw } = String;
 
-/** What the commands on names answer for every pair of bounds. */
+/** Returns the lexicographic range commands for every pair of bounds. */
 function namedRanges(key: string): readonly string[] {
   const bounds = ['-', '[a', '(b', '[c', '(d', '+'];
   return bounds.flatMap((least) =>
@@ -58,7 +58,7 @@ const scenarios = {
     ZADD a 1 x foo y
     ZADD a 7 x 1 "" foo y
     ZSCORE a x`,
-  'scores, as they are read and printed': raw`
+  'parsing and formatting of scores': raw`
     ZADD a -0 zero 0 nought 0.1 tenth .5 half 1. one +1.5e1 fifteen 0x10 sixteen 0x1p-2 quarter
     ZADD a inf most -inf least INFINITY most2 4e-324 tiny 1e17 long 123456789012345678 longer
     ZADD a 1e16 e16 0.0001 e-4 0.00001 e-5 1e21 e21 1.7976931348623157e308 huge -3.0 three
@@ -337,7 +337,7 @@ const scenarios = {
     SET t v
     ZUNIONSTORE t 1 s
     ZRANGE t 0 -1 WITHSCORES`,
-  'mistakes in unions, intersections and differences': raw`
+  'invalid arguments to ZUNION, ZINTER and ZDIFF': raw`
     ZADD a 1 x
     SET t v
     ZUNION 0 a
@@ -395,7 +395,7 @@ const scenarios = {
     ZSCAN a x
     ZSCAN missing 0 FOO
     ZSCAN missing x`,
-  'keys of other types': raw`
+  'sorted set commands on keys of the wrong type': raw`
     SET s v
     HSET h f v
     ZADD s 1 x
@@ -434,7 +434,7 @@ const scenarios = {
     TYPE a
     SET a v
     GET a`,
-  'in transactions and scripts': raw`
+  'sorted set commands in transactions and scripts': raw`
     MULTI
     ZADD a 1 x 2 y
     ZINCRBY a 5 x
@@ -573,11 +573,11 @@ const changes = raw`
   GEOSEARCHSTORE d g FROMLONLAT 5 5 BYRADIUS 1 km
   GEORADIUS g 5 5 1 km STORE d`;
 
-describeWith('redis-server', 'Changes of sorted sets', () => {
+describeWith('redis-server', 'Sorted set keyspace notifications', () => {
   const server = useServer();
   const redis = useRedis();
 
-  it('are told as redis-server tells them', async () => {
+  it('match redis-server for sorted set and geo write commands', async () => {
     const theirs = await keyEventsOf(redis().port, changes);
     expect(await keyEventsOf(server().port, changes)).to.deep.equal(theirs);
   });

@@ -1,14 +1,14 @@
-/** A stream over a ring of real processes: every node serves its producers and consumers. */
+/** Tests a stream with producers and consumers on every node of a ring of real processes. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { useRing } from '../support/ring-process.ts';
 
 const entriesCount = 90;
 
-describe('a stream over a ring', () => {
+describe('a stream in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
 
-  it('gives each entry to one consumer, whatever nodes they are connected to', async () => {
+  it('delivers each entry to exactly one consumer of a group that spans all nodes', async () => {
     const clients = [0, 1, 2].map((at) => ring().node(at).client);
     const [first] = clients as [Redis, ...Redis[]];
     await first.xgroup('CREATE', 's', 'g', '0', 'MKSTREAM');

@@ -1,4 +1,4 @@
-/** Dialogues on streams, as in `scenarios.ts`. */
+/** Stream scenarios for differential tests, in the format of `scenarios.ts`. */
 import fc from 'fast-check';
 import { line } from './random-dialogue.ts';
 
@@ -122,7 +122,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     DEL a
     XADD a 1-1 n 1
     XINFO STREAM a`,
-  'trimming by XTRIM and XADD': raw`
+  'trimming with XTRIM and XADD': raw`
     XADD a 1-0 n 1
     XADD a 2-0 n 2
     XADD a 3-0 n 3
@@ -152,7 +152,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     EXISTS new
     XADD a NOMKSTREAM MAXLEN 5 12-0 n 12
     XADD a MAXLEN 5 NOMKSTREAM 13-0 n 13`,
-  'trimming with mistakes': raw`
+  'trimming with invalid arguments': raw`
     XADD a 1-0 n 1
     XTRIM a
     XTRIM a MAXLEN
@@ -181,7 +181,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     XADD a MAXLEN 1 2-0 n
     XADD a FOO 1 2-0 n 2
     XRANGE a - +`,
-  '~ trims whole hundreds': `
+  'approximate trimming removes entries in blocks of 100': `
     ${Array.from({ length: 350 }, (_, at) => `XADD a ${at + 1}-0 n 1`).join('\n')}
     XTRIM a MAXLEN ~ 349
     XTRIM a MAXLEN ~ 251
@@ -194,7 +194,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     XLEN a
     XTRIM a MAXLEN ~ 0 LIMIT 0
     XINFO STREAM a`,
-  '~ trims to steps since the stream began': `
+  'approximate trimming aligns its blocks with the first entry ever added': `
     CONFIG SET stream-node-max-entries 10
     ${Array.from({ length: 60 }, (_, at) => `XADD a ${at + 1}-0 n 1`).join('\n')}
     XTRIM a MAXLEN 57
@@ -205,7 +205,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     XLEN a
     XTRIM a MAXLEN ~ 0
     CONFIG SET stream-node-max-entries 100`,
-  'scripts never wait': raw`
+  'XREAD and XREADGROUP cannot block in scripts': raw`
     XADD a 1-1 n 1
     EVAL "return redis.call('xread', 'STREAMS', 'a', '0')" 0
     EVAL "return redis.pcall('xread', 'BLOCK', 0, 'STREAMS', 'a', '$')" 0
@@ -239,7 +239,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     XINFO STREAM a
     XADD a 2-* n 1
     XINFO STREAM a`,
-  'streams beside other types': raw`
+  'type errors and TTLs on streams': raw`
     SET s v
     HSET h f v
     XADD a 1-1 f v
@@ -271,7 +271,10 @@ export const entryScenarios: { readonly [title: string]: string } = {
     XLEN a`,
 };
 
-/** What stays is written anew then, and the rest goes with one write. */
+/**
+ * Trimming most of a stream takes a special path: the remaining entries are rewritten, and all
+ * others are deleted with one write.
+ */
 const mostlyTrimmed = `
     ${Array.from({ length: 1200 }, (_, at) => `XADD a ${at + 1}-0 n 1`).join('\n')}
     EXPIRE a 1000
@@ -292,7 +295,7 @@ const mostlyTrimmed = `
     TTL a`;
 
 export const groupScenarios: { readonly [title: string]: string } = {
-  'most entries of a long stream are trimmed': mostlyTrimmed,
+  'trimming most entries of a long stream': mostlyTrimmed,
   'XREAD and its mistakes': raw`
     XADD a 1-1 n 1
     XADD a 2-1 n 2
@@ -407,7 +410,7 @@ export const groupScenarios: { readonly [title: string]: string } = {
     XGROUP DESTROY s g
     XINFO GROUPS s
     XGROUP`,
-  'consumers share a stream': raw`
+  'several consumers reading from one group': raw`
     XADD a 1-1 n 1
     XADD a 2-1 n 2
     XADD a 3-1 n 3
@@ -459,7 +462,7 @@ export const groupScenarios: { readonly [title: string]: string } = {
     XGROUP CREATE a g 0
     XPENDING a g
     ?XINFO CONSUMERS a g`,
-  'XREADGROUP, XPENDING and XACK with mistakes': raw`
+  'XREADGROUP, XPENDING and XACK with invalid arguments': raw`
     XADD a 1-1 n 1
     XGROUP CREATE a g 0
     XREADGROUP GROUP g c STREAMS a $
@@ -581,7 +584,10 @@ const entriesRead = fc.constantFrom('', '', 'ENTRIESREAD 2', 'ENTRIESREAD -1');
 const trimming = fc.constantFrom('', '', 'MAXLEN 3', 'MAXLEN 0', 'MINID 5', 'MAXLEN ~ 4');
 const claimOption = fc.constantFrom('FORCE', 'JUSTID', 'IDLE 5', 'RETRYCOUNT 3', 'LASTID 7');
 
-/** Short streams with groups; what depends on the clock has a mark. */
+/**
+ * Random commands on short streams with consumer groups. Time-dependent replies are masked with
+ * `?`.
+ */
 export const streamDialogue: fc.Arbitrary<string[]> = fc.array(
   fc.oneof(
     { weight: 6, arbitrary: line(['XADD', key, trimming, newId, 'f v']) },

@@ -5,7 +5,7 @@ import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import { useServer } from '../support/server-process.ts';
 
-describe('clients that wait for a stream', () => {
+describe('clients blocked on a stream', () => {
   const server = useServer();
   const opened: Redis[] = [];
   const open = (): Redis => {
@@ -22,11 +22,11 @@ describe('clients that wait for a stream', () => {
     for (const redis of opened.splice(0)) redis.disconnect();
   });
   const waiting = (count: number): Promise<void> =>
-    until(`${count} clients wait`, async () =>
+    until(`${count} clients are blocked`, async () =>
       (await writer.info('clients')).includes(`blocked_clients:${count}\r`),
     );
 
-  it('get what is added after they came, all of them', async () => {
+  it('all receive an entry that is added after they blocked in XREAD', async () => {
     await writer.xadd('s', '1-1', 'n', 'old');
     const replies = [open(), open()].map((reader) =>
       reader.xread('BLOCK', 0, 'STREAMS', 'missing', 's', '$', '$'),
@@ -39,7 +39,7 @@ describe('clients that wait for a stream', () => {
     await waiting(0);
   });
 
-  it('share it in the order in which they came, if they are consumers of a group', async () => {
+  it('receive one entry each, in the order they blocked, within a consumer group', async () => {
     await writer.xgroup('CREATE', 's', 'g', '$', 'MKSTREAM');
     const replies: Promise<unknown>[] = [];
     for (const consumer of ['a', 'b']) {
@@ -64,7 +64,7 @@ describe('clients that wait for a stream', () => {
     ]);
   });
 
-  it('get it in every group that has one waiting', async () => {
+  it('receive a new entry in every consumer group', async () => {
     const groups = ['a', 'b', 'c'];
     for (const group of groups) await writer.xgroup('CREATE', 's', group, '$', 'MKSTREAM');
     const replies = groups.map((group) =>
@@ -87,7 +87,7 @@ describe('clients that wait for a stream', () => {
     [noGroup, 'RENAME', 'other', 's'],
   ];
   for (const [error, name, ...args] of endings) {
-    it(`of a group are told by ${name} that it is gone, all of them`, async () => {
+    it(`are all unblocked with an error when ${name} removes their stream or group`, async () => {
       await writer.xgroup('CREATE', 's', 'g', '$', 'MKSTREAM');
       await writer.xgroup('CREATE', 'other', 'another', '$', 'MKSTREAM');
       const errors = ['a', 'b'].map((consumer) =>
@@ -101,12 +101,12 @@ describe('clients that wait for a stream', () => {
     });
   }
 
-  it('get nothing when their time is over', async () => {
+  it('receive nil when the BLOCK timeout expires', async () => {
     expect(await open().xread('BLOCK', 1, 'STREAMS', 's', '0')).to.equal(null);
     await waiting(0);
   });
 
-  it('take nothing once they have gone', async () => {
+  it('consume no elements after they disconnect', async () => {
     await writer.xgroup('CREATE', 's', 'g', '$', 'MKSTREAM');
     const waits = [
       ['BLPOP', 'list', '0'],
@@ -130,7 +130,7 @@ describe('clients that wait for a stream', () => {
     expect((await writer.xpending('s', 'g'))[0]).to.equal(0);
   });
 
-  it('hear of no new key when most of a stream is trimmed', async () => {
+  it('get no spurious "new" keyspace notification when most of a stream is trimmed', async () => {
     const adding = writer.pipeline();
     for (let at = 1; at <= 1200; at += 1) adding.xadd('s', `${at}-0`, 'n', at);
     await adding.exec();
@@ -141,7 +141,7 @@ describe('clients that wait for a stream', () => {
     await listener.subscribe('__keyspace@0__:s');
     await writer.xtrim('s', 'MAXLEN', 2);
     await writer.del('s');
-    await until('the last event has come', async () => events.includes('del'));
+    await until('the last notification has arrived', async () => events.includes('del'));
     expect(events).to.deep.equal(['xtrim', 'del']);
   });
 });

@@ -1,4 +1,6 @@
-/** The process among others: signals, a log that cannot be written, too few open files. */
+/**
+ * Tests how the process copes with its environment: signals, unwritable logs and resource limits.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, writeSync } from 'node:fs';
@@ -27,7 +29,7 @@ const unnoticedSignals = [
   'SIGCONT',
 ] as const;
 
-describe('the process among others', () => {
+describe('signal handling and logging', () => {
   const server = useServer();
   let client: RawClient;
   beforeEach(async () => {
@@ -35,7 +37,7 @@ describe('the process among others', () => {
   });
   afterEach(() => client.close());
 
-  it('goes on after every signal that terminals, operators and rotations send', async () => {
+  it('keeps running after signals used for job control and log rotation', async () => {
     const { child } = server();
     for (const signal of [...loggedSignals, ...unnoticedSignals]) {
       child.process.kill(signal);
@@ -46,14 +48,14 @@ describe('the process among others', () => {
   });
 
   for (const signal of ['SIGQUIT', 'SIGPWR'] as const) {
-    it(`stops cleanly for ${signal}`, async () => {
+    it(`stops cleanly on ${signal}`, async () => {
       const other = await ServerProcess.start();
       expect(await other.kill(signal)).to.include({ code: 0, stderr: '' });
       await other.remove();
     });
   }
 
-  it('leaves no debugger open, as Node does when USR1 comes before its answer', async () => {
+  it('closes an inspector that was opened during startup, as an early SIGUSR1 would do', async () => {
     const opens = "data:text/javascript,import{open}from'node:inspector';open(0)";
     const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo(line, ['env', `NODE_OPTIONS=--import=${opens}`]);
@@ -65,7 +67,7 @@ describe('the process among others', () => {
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
   });
 
-  it('logs wrong passwords, and not each of a thousand', async () => {
+  it('rate-limits log messages about failed authentication', async () => {
     await client.command('CONFIG', 'SET', 'requirepass', 'secret');
     const guesses = Array.from({ length: 1000 }, (_, guess) => client.command('AUTH', `${guess}`));
     for (const answer of await Promise.all(guesses)) expect(answer).to.be.an('error');
@@ -75,7 +77,7 @@ describe('the process among others', () => {
     expect(lines).to.have.length(linesPerPeriod);
   });
 
-  it('goes on when nothing reads its log any more', async () => {
+  it('keeps running after its stdout pipe is closed', async () => {
     server().child.process.stdout?.destroy();
     for (const signal of loggedSignals) {
       server().child.process.kill(signal);
@@ -83,7 +85,10 @@ describe('the process among others', () => {
     }
   });
 
-  /** Starts a node whose log cannot be written, and hears that and why. */
+  /**
+   * Starts a node with an unwritable log, and checks that it reports this on stderr and accepts
+   * writes.
+   */
   async function startUnheard(args: readonly string[], prefix: readonly string[] = []) {
     const port = await freePorts(1);
     const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
@@ -96,19 +101,19 @@ describe('the process among others', () => {
     return child;
   }
 
-  it('serves with a full disk under its log from the start', async function () {
+  it('starts and serves clients when the log file is on a full disk', async function () {
     if (process.platform !== 'linux') this.skip();
     const child = await startUnheard(['--logfile', '/dev/full']);
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
   });
 
-  it('serves with all that it writes on a full disk, complaints included', async function () {
+  it('starts and accepts clients when both stdout and stderr are on a full disk', async function () {
     if (process.platform !== 'linux') this.skip();
     const port = await freePorts(1);
     const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo(line, ['sh', '-c', 'exec "$@" >/dev/full 2>&1', 'sh']);
-    const ended = child.exited.then(({ code }) => `ended with ${code}`);
-    const served = until('it serves', () =>
+    const ended = child.exited.then(({ code }) => `exited with ${code}`);
+    const served = until('the server accepts connections', () =>
       RawClient.connect(port).then(
         (client) => client.close().then(() => true),
         () => false,
@@ -118,7 +123,7 @@ describe('the process among others', () => {
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
   });
 
-  it('serves while the reader of its log has stopped, and tells it all later', async () => {
+  it('serves clients while its log pipe is full, and writes the buffered lines later', async () => {
     const fifo = join(temporaryDirectory(), 'log');
     execFileSync('mkfifo', [fifo]);
     const reader = openSync(fifo, constants.O_RDWR | constants.O_NONBLOCK);
@@ -133,7 +138,7 @@ describe('the process among others', () => {
     while (!isFull());
     const child = await startUnheard([], ['sh', '-c', 'exec "$@" >"$0"', fifo]);
     let text = '';
-    await until('the log comes', async () => {
+    await until('the buffered log lines arrive', async () => {
       const page = Buffer.alloc(65_536);
       text += page.toString('latin1', 0, readSync(reader, page));
       return text.includes('ready to accept connections');
@@ -143,7 +148,7 @@ describe('the process among others', () => {
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
   });
 
-  it('says in its log file why it ends, as standard error may lead nowhere', async () => {
+  it('writes a fatal startup error to the log file, in case stderr is discarded', async () => {
     const dir = temporaryDirectory();
     const logfile = join(dir, 'log');
     const line = ['--port', String(server().port), '--bind', '127.0.0.1', '--dir', dir];
@@ -152,15 +157,15 @@ describe('the process among others', () => {
     expect(readFileSync(logfile, 'utf8')).to.match(/"reason":"[^"]*in use".*the server ends/);
   });
 
-  it('refuses a path that can never be a log file', async () => {
+  it('refuses to start when logfile is a directory', async () => {
     const exit = await runRedynamo('--port', '0', '--logfile', temporaryDirectory());
     expect(exit.code).to.equal(1);
     expect(exit.stderr).to.match(/^redynamo: bad value for 'logfile': EISDIR.*\n$/);
   });
 });
 
-describe('a Node.js that is too old', () => {
-  it('is named in one line', async () => {
+describe('an unsupported Node.js version', () => {
+  it('causes a one-line error that states the required version', async () => {
     const old = "data:text/javascript,import%20zlib%20from'node:zlib';delete(zlib.crc32)";
     const exit = await spawnRedynamo([], ['env', `NODE_OPTIONS=--import=${old}`]).exited;
     expect(exit).to.include({ code: 1, stdout: '' });
@@ -170,8 +175,8 @@ describe('a Node.js that is too old', () => {
   });
 });
 
-describe('the limit of open files', () => {
-  it('bounds maxclients, and CONFIG SET says by how much', async () => {
+describe('the open file limit', () => {
+  it('caps maxclients, and CONFIG SET reports the maximum', async () => {
     const limited = ['sh', '-c', 'ulimit -n 300 && exec "$@"', 'sh'];
     const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo(line, limited);
@@ -191,7 +196,7 @@ describe('the limit of open files', () => {
     await child.kill('SIGTERM');
   });
 
-  it('is named in one line where it is too low for a start', async () => {
+  it('causes a one-line error when it is too low for the server to start', async () => {
     const limited = ['sh', '-c', 'ulimit -n 22 && exec "$@"', 'sh'];
     const exit = await spawnRedynamo(['--port', '0', '--dir', temporaryDirectory()], limited)
       .exited;
@@ -199,14 +204,14 @@ describe('the limit of open files', () => {
     expect(exit.stderr).to.match(/^redynamo: .*too many open files.*\n$/i);
   });
 
-  describeWith('prlimit', 'once it is reached', () => {
+  describeWith('prlimit', 'when file descriptors run out', () => {
     const server = useServer();
 
     function setLimit(files: number): void {
       execFileSync('prlimit', ['--pid', String(server().pid), `--nofile=${files}:`]);
     }
 
-    it('stops no node: it answers, refuses what it cannot store, and takes up writes', async () => {
+    it('the node serves cached reads, fails writes, and recovers when the limit is raised', async () => {
       const client = await RawClient.connect(server().port);
       const value = 'x'.repeat(1_000_000);
       expect(await client.command('SET', 'small', '1')).to.equal('OK');
@@ -221,18 +226,21 @@ describe('the limit of open files', () => {
         .to.be.an('error')
         .with.property('message')
         .that.matches(/^(MISCONF|UNCERTAIN)/);
-      // A value in memory needs no file.
+      // Reading a cached value needs no file descriptor.
       expect(await client.command('GET', 'small')).to.equal('1');
       setLimit(1000);
-      await until('writes are taken', async () => (await client.command('SET', 'b', '1')) === 'OK');
+      await until(
+        'writes are accepted again',
+        async () => (await client.command('SET', 'b', '1')) === 'OK',
+      );
       expect(await client.command('GET', 'a')).to.equal(value);
       await client.close();
     });
   });
 });
 
-describe('the limit of memory', () => {
-  it('bounds cache-bytes, as in a small container', async () => {
+describe('the container memory limit', () => {
+  it('reduces cache-bytes to fit the available memory', async () => {
     const limit = 'data:text/javascript,process.constrainedMemory=()=>2**28';
     const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo(line, ['env', `NODE_OPTIONS=--import=${limit}`]);

@@ -1,4 +1,4 @@
-/** Transactions and scripts over a ring of real processes, by the clients that applications use. */
+/** Tests transactions and scripts through real client libraries on a ring of real processes. */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -19,11 +19,11 @@ async function transfer(client: Redis, at: number): Promise<void> {
   else await client.multi().decrby(from, 3).incrby(to, 3).exec();
 }
 
-describe('units of work over a ring', () => {
+describe('transactions and scripts in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
   const clientAt = (at: number): Redis => ring().node(at % 3).client;
 
-  it('keep sums constant for readers at every node', async () => {
+  it('keep the total balance constant for readers on every node during transfers', async () => {
     for (const account of accounts) await clientAt(0).set(account, 1000);
     const sums: number[] = [];
     const read = async (at: number): Promise<void> => {
@@ -40,7 +40,7 @@ describe('units of work over a ring', () => {
     expect(new Set(sums)).to.deep.equal(new Set([4000]));
   });
 
-  it('read what they empty: each element is drained once, whichever node it was pushed at', async () => {
+  it('drain each concurrently pushed element exactly once when they read and then flush', async () => {
     const drains = [
       async (client: Redis): Promise<unknown> => {
         const answers = await client.multi().lrange('queue', 0, -1).flushdb().exec();
@@ -66,7 +66,7 @@ describe('units of work over a ring', () => {
     expect(drained.map(Number).sort((a, b) => a - b)).to.deep.equal(pushed.map(Number));
   });
 
-  it('know a script at every node once one has it', async () => {
+  it('can use EVALSHA on every node once one node has loaded the script', async () => {
     const sha1 = String(await clientAt(0).script('LOAD', "return redis.call('incr', KEYS[1])"));
     for (const at of [0, 1, 2]) {
       expect(await clientAt(at).evalsha(sha1, 1, 'shared')).to.equal(at + 1);
@@ -79,7 +79,7 @@ describe('units of work over a ring', () => {
     expect(await clientAt(0).script('EXISTS', sha1, evaluated, unknown)).to.deep.equal([1, 1, 0]);
   });
 
-  it('run the functions of a library that another node has loaded', async () => {
+  it('can call functions from a library that was loaded on another node', async () => {
     const library = (by: number): string =>
       `#!lua name=spec\nredis.register_function('add', function(keys, args)
          return redis.call('incrby', keys[1], args[1] * ${by}) end)`;
@@ -91,14 +91,14 @@ describe('units of work over a ring', () => {
     expect(await clientAt(2).fcall('add', 1, 'total', 5)).to.equal(10);
   });
 
-  it('draw other random numbers each time, also for the keys that a script wants', async () => {
+  it('get different math.random values on each call, even when used in key names', async () => {
     const source = "local key = 'any' .. math.random(1e9) redis.call('set', key, 1) return key";
     const keys = await Promise.all([0, 1, 2, 3, 4, 5].map((at) => clientAt(at).eval(source, 0)));
     expect(new Set(keys).size).to.equal(keys.length);
     expect(await clientAt(0).exists(...keys.map(String))).to.equal(keys.length);
   });
 
-  it('share their messages where a client sends scripts without waiting for answers', async () => {
+  it('are forwarded in batches when a client pipelines scripts', async () => {
     const forwards = async (at: number): Promise<number> => {
       return Number(/forwards:(\d+)/.exec(await clientAt(at).info('dynamo'))?.[1]);
     };
@@ -118,7 +118,7 @@ describe('units of work over a ring', () => {
     expect(await clientAt(0).lrange('job:99', 0, -1)).to.deep.equal(['99', '99', '99']);
   });
 
-  it('end with nothing done if they take too long', async () => {
+  it('write nothing when an infinite loop exceeds the time limit', async () => {
     const client = clientAt(0);
     const endless = "redis.call('set', KEYS[1], 'x') while true do end";
     const library = `#!lua name=long\nredis.register_function('f', function(KEYS) ${endless} end)`;
@@ -129,7 +129,7 @@ describe('units of work over a ring', () => {
     expect(await client.exists('long')).to.equal(0);
   });
 
-  it('end with nothing done if their commands take too long', async () => {
+  it('write nothing when slow commands exceed the time limit', async () => {
     const client = clientAt(0);
     await client.setrange('{slow}bits', 4_000_000, 'x');
     const limit = (ms: number) =>
@@ -143,7 +143,7 @@ describe('units of work over a ring', () => {
     expect(await client.exists('{slow}begun')).to.equal(0);
   });
 
-  it('end with nothing done if they run out of stack or memory, unless they catch that', async () => {
+  it('write nothing after an uncaught stack overflow or out-of-memory error', async () => {
     const client = clientAt(0);
     const run = (rest: string) =>
       client.eval(`redis.call('incr', KEYS[1]) ${rest}`, 1, 'greedy').catch(String);
@@ -155,10 +155,12 @@ describe('units of work over a ring', () => {
     expect(await run(`${deep} pcall(f) error('another')`)).to.match(/another/);
     expect(await client.get('greedy')).to.equal('1');
     expect(await run("error('stack overflow')")).to.match(/stack overflow/);
-    expect(await client.get('greedy'), 'its own error with these words').to.equal('2');
+    expect(await client.get('greedy'), 'a user error with the same text keeps the writes').to.equal(
+      '2',
+    );
   });
 
-  it('end with nothing done if they keep asking what makes them run again', async () => {
+  it('time out without writing when they loop on KEYS, SCAN or DBSIZE', async () => {
     const limit = (ms: number) =>
       Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
     await limit(200);
@@ -172,7 +174,7 @@ describe('units of work over a ring', () => {
     expect(await clientAt(0).exists('asking')).to.equal(0);
   });
 
-  it('publish nothing if they are ended inside a transaction', async () => {
+  it('publish nothing from a script that is aborted inside MULTI', async () => {
     const subscriber = clientAt(1).duplicate();
     await subscriber.subscribe('news');
     const first = once(subscriber, 'message');
@@ -181,7 +183,7 @@ describe('units of work over a ring', () => {
     expect(await first.finally(() => subscriber.disconnect())).to.deep.equal(['news', 'behind']);
   });
 
-  it('empty no database if they are ended inside a transaction', async () => {
+  it('do not apply FLUSHDB from a script that is aborted inside MULTI', async () => {
     const client = clientAt(0);
     await client.set('stays', 1);
     const ended = "redis.call('flushdb') string.rep('x', 1e10)";
@@ -190,7 +192,7 @@ describe('units of work over a ring', () => {
     expect(await client.get('stays')).to.equal('1');
   });
 
-  it('count as one rate limiter', async () => {
+  it('enforce one shared rate limit across all nodes', async () => {
     const limiters = [0, 1, 2].map((at) => {
       return new RateLimiterRedis({ storeClient: clientAt(at), points: 5, duration: 60 });
     });
@@ -208,10 +210,10 @@ describe('units of work over a ring', () => {
   });
 });
 
-describe('a program that writes its arguments into its scripts', () => {
+describe('a client that sends thousands of distinct scripts', () => {
   const server = useServer();
 
-  it('does not make the memory of a node grow', async () => {
+  it('does not cause unbounded memory growth in the script cache', async () => {
     const client = new Redis(server().port, '127.0.0.1');
     const usedMb: number[] = [];
     for (let round = 0; round < 24; round += 1) {
@@ -220,16 +222,17 @@ describe('a program that writes its arguments into its scripts', () => {
       usedMb.push(Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]) / 2 ** 20);
     }
     client.disconnect();
-    // The least of several has no garbage. Scripts that stay take 50 MB.
+    // The minimum of several samples excludes uncollected garbage. Leaking the scripts would add 50
+    // MB.
     const grownMb = Math.min(...usedMb.slice(-8)) - Math.max(...usedMb.slice(0, 4));
     expect(grownMb, `${usedMb.map(Math.round)}`).to.be.below(20);
   });
 });
 
-describe('a transaction that would write more than a gigabyte', () => {
+describe('the transaction size limit', () => {
   const server = useServer();
 
-  it('is refused as a whole', async () => {
+  it('rejects a transaction that would write more than 1 GB, and writes nothing', async () => {
     const client = new Redis(server().port, '127.0.0.1');
     const keys = ['a', 'b', 'c'];
     const writes = client.multi(keys.map((key) => ['setrange', key, 4e8, 'x']));
@@ -239,7 +242,7 @@ describe('a transaction that would write more than a gigabyte', () => {
     expect(answers[1]).to.equal(0);
   });
 
-  it('is none that changes one long string in place thousands of times', async () => {
+  it('allows a transaction that edits one large string thousands of times', async () => {
     const client = new Redis(server().port, '127.0.0.1');
     await client.setrange('long', 2 ** 20, 'x');
     const changes = Array.from({ length: 1500 }, (_, at) => [

@@ -1,4 +1,4 @@
-/** Nodes of the first release and of this build in one ring, while clients go on. */
+/** Tests upgrades from release 5394cea to this build, including a mixed-version ring under load. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { releasedProgram } from '../support/released-build.ts';
@@ -7,27 +7,32 @@ import { contentOf, errorsOf, SteadyLoad } from '../support/steady-load.ts';
 
 const load = { connections: 6, everyMs: 10, commands: ['SET', 'GET', 'DYN.PUT'] } as const;
 
-/** Of a transaction with a command that the first release does not know. */
+/**
+ * Runs a transaction containing SADD, which release 5394cea lacks, and returns the reply or error
+ * message.
+ */
 async function outcomeOfMulti(client: Redis): Promise<unknown> {
   const multi = client.multi().set('first', '1').sadd('cart', 'milk').set('last', '1');
   return multi.exec().catch(({ message }) => message);
 }
 
-describe('a ring of the first release', () => {
+describe('a ring running release 5394cea', () => {
   let released: string | undefined;
   let ring: RingProcess | undefined;
 
   before(function () {
     released = releasedProgram();
     if (released === undefined) {
-      console.log('      the history of this checkout does not reach back to the first release');
+      console.log(
+        '      skipped: the git history of this checkout does not include release 5394cea',
+      );
       this.skip();
     }
   });
 
   afterEach(() => ring?.remove());
 
-  it('is upgraded node by node under load, and knows when all members are new', async () => {
+  it('can be upgraded node by node under load, and enables new commands once all are upgraded', async () => {
     const isUpgraded = [true, false, false];
     ring = await RingProcess.start({
       nodes: 3,
@@ -67,7 +72,8 @@ describe('a ring of the first release', () => {
       await ring.restart(index);
       await ring.allUp();
       await work.stop();
-      // A write with a context is sent once: what a stopping node had taken may be uncertain.
+      // DYN.PUT is never retried, so a write that was forwarded to the stopping node may be
+      // uncertain.
       const errors = errorsOf(work.samples.filter(({ node }) => node !== index));
       expect(errors.filter((text) => !text.startsWith('DYN.PUT UNCERTAIN'))).to.deep.equal([]);
       expect(work.wrong).to.deep.equal([]);
@@ -77,9 +83,9 @@ describe('a ring of the first release', () => {
         expect(found).to.deep.equal(work.acknowledged.map(contentOf));
       }
     }
-    await until('all members are known to have collections', async () => (await add()) === 1);
+    await until('all members are known to support collections', async () => (await add()) === 1);
   });
-  it('takes a node back, and lets it go forth again, as long as there are only strings', async () => {
+  it('can be upgraded, downgraded and upgraded again while it holds only strings', async () => {
     let program = released;
     ring = await RingProcess.start({ nodes: 1, program: () => program });
     const node = ring.node(0);

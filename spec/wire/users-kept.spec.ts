@@ -1,4 +1,4 @@
-/** Users in files: what a node begins with, and what it writes down. */
+/** Tests loading and saving ACL users in the configuration file and the ACL file. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -9,7 +9,7 @@ const hashOfSecret = '#2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf
 const app = `user app on ${hashOfSecret} ~app:* resetchannels +@all -@dangerous`;
 const open = 'user default on nopass ~* &* +@all';
 
-/** Starts a node with these files and lets `use` speak to it. */
+/** Starts a node with `x.conf` from `directory`, passes a client to `use`, then stops the node. */
 async function withNode(
   directory: string,
   use: (client: RawClient) => Promise<void>,
@@ -27,8 +27,8 @@ function filesWith(files: { readonly [name: string]: string }): string {
   return directory;
 }
 
-describe('users', () => {
-  it('stand in the configuration, where CONFIG REWRITE keeps them without passwords', async () => {
+describe('ACL users', () => {
+  it('are loaded from the configuration and saved by CONFIG REWRITE with hashed passwords', async () => {
     const directory = filesWith({ 'x.conf': 'user app on >secret ~app:* +@all -@dangerous\n' });
     await withNode(directory, async (client) => {
       expect(await client.command('ACL', 'LIST')).to.deep.equal([app, open]);
@@ -54,7 +54,7 @@ describe('users', () => {
     expect(readFileSync(join(directory, 'x.conf'), 'latin1')).to.not.include('user');
   });
 
-  it('are kept by CONFIG REWRITE over what an include says of them', async () => {
+  it('saved by CONFIG REWRITE override their definitions in an included file', async () => {
     const directory = filesWith({ 'x.conf': '', 'more.conf': 'user app on >old +@all\n' });
     writeFileSync(join(directory, 'x.conf'), `include ${join(directory, 'more.conf')}\n`);
     await withNode(directory, async (client) => {
@@ -67,7 +67,7 @@ describe('users', () => {
     });
   });
 
-  it('stay deleted, or open, after CONFIG REWRITE although an include says otherwise', async () => {
+  it('stay deleted or enabled after CONFIG REWRITE, even if an included file says otherwise', async () => {
     const more = 'user default off\nuser admin on nopass +@all\nuser app on nopass +@all\n';
     const directory = filesWith({ 'x.conf': '', 'more.conf': more });
     writeFileSync(join(directory, 'x.conf'), `include ${join(directory, 'more.conf')}\n`);
@@ -86,7 +86,7 @@ describe('users', () => {
     expect(readFileSync(join(directory, 'x.conf'), 'latin1')).to.match(/^user app off /m);
   });
 
-  it('leave the default user to requirepass alone, once it is as from the start', async () => {
+  it('omit the default user from CONFIG REWRITE when requirepass fully describes it', async () => {
     const text = `requirepass a\nuser default on ${hashOfSecret} +@all\n`;
     const directory = filesWith({ 'x.conf': text });
     await withNode(directory, async (client) => {
@@ -98,7 +98,7 @@ describe('users', () => {
     expect(readFileSync(join(directory, 'x.conf'), 'latin1')).to.match(/^requirepass b\n(?!user)/);
   });
 
-  it('stand in the aclfile, which ACL LOAD reads again and ACL SAVE writes', async () => {
+  it('are read from the aclfile by ACL LOAD and written to it by ACL SAVE', async () => {
     const directory = filesWith({
       'x.conf': '',
       'users.acl': `${app}\n\nuser b on nopass +ping\n`,
@@ -123,7 +123,7 @@ describe('users', () => {
     expect(readFileSync(file, 'latin1').split('\n')).to.deep.equal(saved);
   });
 
-  it('are refused at the start where the aclfile is wrong, or there are lines beside it', async () => {
+  it('prevent startup if the aclfile is invalid, missing or combined with user directives', async () => {
     const directory = filesWith({ 'users.acl': 'foo' });
     const start = async (...line: readonly string[]): Promise<string> => {
       const { code, stderr } = await runRedynamo(...line, '--port', '0', '--dir', directory);

@@ -1,4 +1,4 @@
-/** Users and their rules beside redis-server: what each may do, and what it is told otherwise. */
+/** Compares ACL rules, permission checks and their error messages with redis-server. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
@@ -7,7 +7,7 @@ import { describeWith, useRedis, useServer } from '../support/server-process.ts'
 
 const { raw } = String;
 
-/** Users outlive a dialogue, so each makes its own anew. */
+/** Users persist between scenarios, so each scenario starts by deleting them. */
 const anew = 'ACL DELUSER u v w';
 
 const scenarios: { readonly [title: string]: string } = {
@@ -57,7 +57,7 @@ const scenarios: { readonly [title: string]: string } = {
     c: ACL GETUSER default
     CONFIG SET requirepass ""
     ACL GETUSER default`,
-  'what a user may not do': raw`
+  'denied commands, keys and channels': raw`
     ${anew}
     ACL SETUSER u on nopass ~k* %R~r* %W~w* &c* +@all -config +config|get -set
     b: AUTH u x
@@ -96,7 +96,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: EXEC
     b: PING
     b: QUIT`,
-  'scripts do what their user may do': raw`
+  'scripts run with the permissions of the calling user': raw`
     ${anew}
     ACL SETUSER u on nopass ~k* &c* +@all -set
     b: AUTH u x
@@ -111,7 +111,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: EVAL "return 1" 1 x
     a: ACL SETUSER u -eval
     b: EVAL "return 1" 0`,
-  'rules that change between MULTI and EXEC': raw`
+  'ACL rules that change between MULTI and EXEC': raw`
     ${anew}
     ACL SETUSER u on nopass ~* &* +@all
     b: AUTH u x
@@ -126,7 +126,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: PING
     a: ACL SETUSER u -ping
     b: EXEC`,
-  'rules that are refused': raw`
+  'ACL SETUSER with invalid rules': raw`
     ${anew}
     ACL SETUSER
     ACL SETUSER "u v"
@@ -160,7 +160,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL SETUSER u ()
     ACL SETUSER u ""
     ACL GETUSER u`,
-  'users as they are shown': raw`
+  'the output of ACL GETUSER, USERS and LIST': raw`
     ${anew}
     ACL GETUSER u
     ACL SETUSER u
@@ -184,7 +184,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL LIST
     ACL DELUSER u nobody v
     ACL USERS`,
-  'new users that may use all channels': raw`
+  'acl-pubsub-default sets the channel permissions of new users': raw`
     ${anew}
     CONFIG SET acl-pubsub-default AllChannels
     CONFIG GET acl-pubsub-default
@@ -199,7 +199,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL GETUSER v
     ACL SETUSER u reset
     ACL GETUSER u`,
-  'users whose names are bytes': raw`
+  'user names that are not valid UTF-8': raw`
     ${anew}
     ACL SETUSER "\xe9\xff" on "~\xe9*" +get nopass
     ACL USERS
@@ -209,7 +209,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: ACL WHOAMI
     a: ACL WHOAMI
     ACL DELUSER "\xe9\xff"`,
-  'first arguments that are allowed': raw`
+  'rules that allow only a specific first argument or subcommand': raw`
     ${anew}
     ACL SETUSER u on nopass +select|1 +acl|whoami
     b: AUTH u x
@@ -217,7 +217,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: SELECT 1
     b: ACL WHOAMI
     b: ACL USERS`,
-  'a user that is deleted': raw`
+  'deleting a user that is logged in': raw`
     ${anew}
     ACL SETUSER u on nopass ~* &* +@all
     b: AUTH u x
@@ -226,7 +226,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: ACL DELUSER u
     a: CLIENT KILL USER u
     a: CLIENT KILL USER default`,
-  'the log of what was refused': raw`
+  'denied requests and the arguments of ACL LOG': raw`
     ${anew}
     ACL LOG RESET
     ACL SETUSER u on nopass ~k* &* +@all -set
@@ -250,7 +250,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: CONFIG SET acllog-max-len 128
     a: ACL LOG RESET
     a: ACL LOG`,
-  'the rest of ACL': raw`
+  'ACL WHOAMI, CAT, GENPASS and DRYRUN': raw`
     ACL
     ACL WHOAMI
     ACL WHOAMI x
@@ -329,7 +329,7 @@ const random = fc
 
 compareWithRedis('Users', { scenarios, random });
 
-describeWith('redis-server', 'ACL LOG beside redis-server', () => {
+describeWith('redis-server', 'ACL LOG compared with redis-server', () => {
   const server = useServer();
   const redis = useRedis();
 
@@ -356,7 +356,7 @@ describeWith('redis-server', 'ACL LOG beside redis-server', () => {
     });
   }
 
-  it('has the same entries in the same order', async () => {
+  it('records the same denials in the same order', async () => {
     expect(await logOf(server().port)).to.deep.equal(await logOf(redis().port));
   });
 });

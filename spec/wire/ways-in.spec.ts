@@ -1,4 +1,4 @@
-/** Clients that come in with TLS, or through a Unix socket. */
+/** Tests client connections over TLS and Unix sockets. */
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ const filesOf = (name: string): Directives => ({
 const [server, renewed] = [filesOf('server'), filesOf('renewed')];
 const ca = ['server', 'renewed'].map((name) => readFileSync(certificate(`${name}.crt`)));
 
-describe('a node beside or without its plain port', () => {
+describe('TLS and Unix socket listeners', () => {
   const clients: Redis[] = [];
   let node: RedynamoNode | undefined;
 
@@ -41,7 +41,7 @@ describe('a node beside or without its plain port', () => {
     await node?.stop();
   });
 
-  it('serves clients with TLS alone where port is 0', async () => {
+  it('serves only TLS clients when port is 0 and tls-port is set', async () => {
     const port = await freePorts(1);
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     expect(node?.port).to.equal(port);
@@ -53,7 +53,7 @@ describe('a node beside or without its plain port', () => {
     expect(plain).to.match(/closed|ECONNRESET/);
   });
 
-  it('takes only clients that show a certificate, unless it is told otherwise', async () => {
+  it('requires a client certificate unless tls-auth-clients is relaxed', async () => {
     const port = await freePorts(1);
     await begin({ ...server, 'tls-port': port, 'tls-ca-cert-file': certificate('renewed.crt') });
     const shown = {
@@ -68,7 +68,7 @@ describe('a node beside or without its plain port', () => {
     expect(await client({ port, tls: { ca } }).ping()).to.equal('PONG');
   });
 
-  it('greets with new certificates once CONFIG SET has read them', async () => {
+  it('presents a certificate loaded by CONFIG SET to new connections', async () => {
     const port = await freePorts(1);
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const before = client({ port, tls: { ca } });
@@ -84,7 +84,7 @@ describe('a node beside or without its plain port', () => {
     expect(await before.ping()).to.equal('PONG');
   });
 
-  it('says which directive TLS lacks', async () => {
+  it('names the missing directive when the TLS configuration is incomplete', async () => {
     const failure = async (directives: Directives): Promise<string> =>
       begin({ 'tls-port': await freePorts(1), ...directives }).then(() => 'started', String);
     expect(await failure({})).to.match(/tls-ca-cert-file or tls-ca-cert-dir, or tls-auth-clients/);
@@ -94,7 +94,7 @@ describe('a node beside or without its plain port', () => {
     ).to.match(/tls-key-file: ENOENT/);
   });
 
-  it('says which file of TLS is not what it should be', async () => {
+  it('names the offending directive when a certificate, key or cipher list is invalid', async () => {
     const dir = temporaryDirectory();
     const file = (name: string, text: string | Buffer): string => {
       writeFileSync(join(dir, name), text);
@@ -129,7 +129,7 @@ describe('a node beside or without its plain port', () => {
     expect(right).to.equal('started');
   });
 
-  it('keeps no connection that ends before it has greeted with TLS', async () => {
+  it('closes a connection that the client half-closes before the TLS handshake', async () => {
     const port = await freePorts(1);
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const probe = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
@@ -138,7 +138,7 @@ describe('a node beside or without its plain port', () => {
     await once(probe, 'close');
   });
 
-  it('stops though a connection has not greeted with TLS yet', async () => {
+  it('shuts down even if a connection has not started its TLS handshake', async () => {
     const port = await freePorts(1);
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const silent = connect({ port, host: '127.0.0.1' });
@@ -148,7 +148,7 @@ describe('a node beside or without its plain port', () => {
     await Promise.all([once(silent, 'close'), node?.stop()]);
   });
 
-  it('logs why a client could not begin TLS', async () => {
+  it('logs the reason for a failed TLS handshake', async () => {
     const port = await freePorts(1);
     const logfile = join(temporaryDirectory(), 'log');
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no', logfile });
@@ -157,7 +157,7 @@ describe('a node beside or without its plain port', () => {
     expect(readFileSync(logfile, 'utf8')).to.match(/"reason":.*a client failed to begin TLS/);
   });
 
-  it('takes clients through a Unix socket, in the place of one that was left there', async () => {
+  it('listens on a Unix socket, replacing a leftover socket file', async () => {
     const dir = temporaryDirectory();
     const path = join(dir, 'redis.sock');
     const left = createServer().listen(path);
@@ -170,7 +170,7 @@ describe('a node beside or without its plain port', () => {
     left.close();
   });
 
-  it('puts its Unix socket in the place of an empty file, and of no other', async () => {
+  it('replaces an empty file at the Unix socket path, but not a file with content', async () => {
     const dir = temporaryDirectory();
     const path = join(dir, 'reserved');
     writeFileSync(path, 'data');
