@@ -1,6 +1,6 @@
 /**
- * The replies of one connection on their way to its client. They leave in the order of the requests
- * as soon as they are ready, many in one system call; how much may wait is limited.
+ * Writes a connection's replies to its socket and checks the output buffer limits. Replies are sent
+ * in request order as soon as they are ready, batched into as few system calls as possible.
  */
 import type { Socket } from 'node:net';
 import { Deferred } from '../../base/later.ts';
@@ -18,7 +18,10 @@ export class ClientOutput {
   #aboveSoftSinceMs = Number.POSITIVE_INFINITY;
   #stuckBytes = -1;
   #stuckSinceMs = 0;
-  /** So many of what was taken for the client are delivered once these places are answered. */
+  /**
+   * The first `count` unacknowledged pops are delivered once the first `replies` pending replies
+   * have been sent.
+   */
   #delivering = { count: 0, places: 0 };
   #drained: Deferred<void> | undefined;
 
@@ -28,13 +31,16 @@ export class ClientOutput {
     this.replies = new ReplyQueue(pages);
   }
 
-  /** What the client has not taken yet. */
+  /** Number of reply bytes that are still buffered, in the reply queue or in the socket. */
   get bytes(): number {
     const { readyBytes, waitingBytes } = this.replies;
     return readyBytes + waitingBytes + this.#socket.writableLength;
   }
 
-  /** Whether so much is unsent that requests start only within the size of the input. */
+  /**
+   * True if the unsent output exceeds the backpressure threshold. New requests then start only
+   * while the output is no larger than the buffered input.
+   */
   isUntaken(authenticated: boolean): boolean {
     return this.bytes > (authenticated ? outputPauseBytes : strangerOutputPauseBytes);
   }
@@ -44,7 +50,7 @@ export class ClientOutput {
     return this.#drained !== undefined;
   }
 
-  /** Settles when the socket has taken the output that is ready, or the connection has closed. */
+  /** Resolves when the socket has accepted all ready output, or the connection has closed. */
   drained(): PromiseLike<void> {
     this.#drained ??= new Deferred();
     return this.#drained;
@@ -58,8 +64,8 @@ export class ClientOutput {
   }
 
   /**
-   * Sends what is ready, or the next portion of a large reply if the socket has room. Returns true
-   * if the caller has to flush again without waiting for a `drain` event.
+   * Sends the ready replies, or the next portion of a large reply if the socket can accept it.
+   * Returns true if the caller must flush again without waiting for a `drain` event.
    */
   flush(): boolean {
     const { replies } = this;
@@ -86,37 +92,48 @@ export class ClientOutput {
     if (chunks.length > 1) socket.uncork();
   }
 
-  /** Call it before a request begins: it may wait for ever, and earlier parcels must not. */
+  /**
+   * Records which unacknowledged pops already have a reply. Call this before starting a request:
+   * the request may block indefinitely and must not delay their acknowledgement.
+   */
   noteAnswered({ parcels }: Session): void {
     if (parcels === undefined || parcels.length === 0) return;
     const { placesCount, reserved } = this.replies;
     if (placesCount === 0) this.#delivering = { count: parcels.length, places: reserved };
   }
 
-  /** Call it after `flush`: confirms what was taken for the client and has left with a reply. */
+  /**
+   * Acknowledges the pops whose replies have been written to the socket. Call this after `flush`.
+   */
   confirmDelivered(session: Session): void {
     const { parcels } = session;
     if (parcels === undefined || parcels.length === 0) return;
     const { placesCount, reserved } = this.replies;
     if (reserved - placesCount < this.#delivering.places) return;
     session.confirmParcels(placesCount === 0 ? parcels.length : this.#delivering.count);
-    // The replies with the others may wait behind earlier ones.
+    // The replies of the remaining pops may still be queued behind earlier pending replies.
     this.#delivering = { count: parcels.length, places: reserved };
   }
 
-  /** Whether the client has to be cut off, because it leaves more than the hard limit. */
+  /** True if the unsent output exceeds the hard limit, so the client must be disconnected. */
   isAboveHard({ hardBytes }: OutputLimit): boolean {
     return this.bytes > hardBytes || this.replies.hasOverflowed;
   }
 
-  /** The same for the soft limit and its time. Call it again and again. */
+  /**
+   * True if the unsent output has exceeded the soft limit for longer than `softMs`. Must be called
+   * periodically.
+   */
   isAboveSoft({ softBytes, softMs }: OutputLimit, nowMs: number): boolean {
     if (this.bytes <= softBytes) this.#aboveSoftSinceMs = Number.POSITIVE_INFINITY;
     else this.#aboveSoftSinceMs = Math.min(this.#aboveSoftSinceMs, nowMs);
     return nowMs - this.#aboveSoftSinceMs > softMs;
   }
 
-  /** Whether the client reads nothing of its last replies; one that reads slowly gets them. */
+  /**
+   * True if the client has read none of its remaining replies for `stuckMs`. A slow reader does not
+   * count as stuck.
+   */
   isStuck(nowMs: number): boolean {
     const { bytes } = this;
     if (bytes === this.#stuckBytes && (this.replies.placesCount === 0 || this.isAwaitingClient)) {

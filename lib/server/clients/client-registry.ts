@@ -9,7 +9,7 @@ export class ClientRegistry implements Clients, Traffic {
   outputLimitDisconnections = 0;
   queryLimitDisconnections = 0;
 
-  /** The clients, oldest first. */
+  /** Clients by ID, oldest first. */
   readonly #clients = new Map<number, Client>();
   #lastId = 0;
   #idsAbove = 0;
@@ -30,7 +30,7 @@ export class ClientRegistry implements Clients, Traffic {
     this.#idsAbove = id;
   }
 
-  /** A new client id; no id is used twice. */
+  /** Allocates a client ID. IDs are never reused. */
   nextId(): number {
     this.#lastId += 1;
     return this.#idsAbove + this.#lastId;

@@ -1,19 +1,19 @@
 /**
- * The connection of one client: reads bytes, starts requests in order, and sends replies in order.
+ * A client connection: parses requests, starts them in order and sends their replies in order.
  *
- * A request that overlaps starts although earlier ones are unanswered; any other starts when
- * nothing is unanswered, and nothing starts until it is answered, or has only its commit to wait
- * for. Replies that are ready leave in one write once the event loop has looked at every
- * connection. A connection starts no more while its socket, its replies or its input have reached a
- * limit of `limits.ts`.
+ * Requests that may overlap start while earlier ones are still in flight. Any other request is
+ * exclusive: it waits for all earlier replies, and holds up later requests until it has completed
+ * or is only waiting for its commit. Ready replies are sent in a single write after the event loop
+ * has polled every connection. No new request starts while the socket, the replies or the input are
+ * at one of the limits in `limits.ts`.
  *
- * A client may write its whole pipeline before it reads any reply. If this side stopped reading
- * until the client takes its replies, both would wait for ever. So the input is read and waits
- * here, and requests start as long as the unsent replies are smaller than that input. The memory
- * that a connection takes is bounded by twice what its client has sent, by `limits.ts`, and by one
- * reply.
+ * A client may write its whole pipeline before it reads any reply, so the two sides would deadlock
+ * if the server stopped reading until its replies were consumed. Instead, the server buffers the
+ * input and starts requests as long as the unsent replies are smaller than that input. A
+ * connection's memory use is therefore bounded by twice the bytes that its client has sent, plus
+ * the limits in `limits.ts`, plus one reply.
  *
- *   open -> ending -> closed      ending: nothing more starts, replies still leave
+ *   open -> ending -> closed      ending: no new requests start, but replies are still sent
  */
 import type { Socket } from 'node:net';
 import { isBytes } from '../../base/bytes.ts';
@@ -44,7 +44,7 @@ import { PipelineWindow } from './pipeline-window.ts';
 import type { Awaiting, Place, ReplyQueue } from './reply-queue.ts';
 import type { Turns, TurnTaker } from './turns.ts';
 
-/** The environment that the connections of a server share. */
+/** Dependencies shared by all connections of a server. */
 export interface Surroundings {
   readonly dispatch: Dispatch;
   readonly registry: ClientRegistry;
@@ -52,20 +52,26 @@ export interface Surroundings {
   readonly system: System;
   readonly pages: OutputPages;
   readonly turns: Turns;
-  /** Calls `turn` of the connection, once, when what runs now is over. */
+  /**
+   * Schedules one call to the connection's `service` method, after the current callback has
+   * returned.
+   */
   wake(connection: Connection): void;
-  /** The commit at the end of this iteration may bring replies: they leave right behind it. */
+  /**
+   * Schedules a flush right after the commit that ends this event-loop iteration, since that commit
+   * may complete replies.
+   */
   expectReplies(): void;
   closed(connection: Connection): void;
-  /** The client seems to speak HTTP. */
+  /** Called when a client appears to be sending an HTTP request. */
   attacked(session: Session): void;
-  /** Reports a bug of this program; stops the node. */
+  /** Reports an internal error (a bug), which stops the node. */
   broken(error: unknown): void;
 }
 
 export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   readonly session: Session;
-  /** Set by `wake`: `turn` is going to be called. */
+  /** True while a call to `service` is scheduled. Set by `wake`. */
   isWoken = false;
   readonly #around: Surroundings;
   readonly #socket: Socket;
@@ -77,19 +83,22 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   /** Part of a reply has been sent. Nothing else may be written until it is complete. */
   #isStreaming = false;
   #state: 'open' | 'ending' | 'closed' = 'open';
-  /** A copy of a request that was read and must wait for the replies before it. */
+  /** A copy of a parsed request that cannot start until earlier requests have completed. */
   #held: Request | undefined;
-  /** A request begins; what is pushed behind its reply meanwhile. */
+  /**
+   * True while a request is being dispatched. Messages pushed in that time are collected in
+   * `#deferredPushes` and sent after its reply.
+   */
   #isStarting = false;
   readonly #behind: Reply[] = [];
-  /** Whether the unanswered request must run alone. */
+  /** True if the request in flight must not overlap with later requests. */
   #alone = false;
-  /** Whether a turn was requested and has not come yet. */
+  /** True while the connection is waiting for a time slice from the scheduler. */
   #queued = false;
-  /** Whether all input was parsed, so that only more bytes lead to more requests. */
+  /** True if the input buffer holds no further complete request. */
   #drained = true;
   #inputEnded = false;
-  /** Something has come or gone since the last `sweep`. */
+  /** True if data has been received or sent since the last `sweep`. */
   #isUsed = false;
   #idleSinceMs: number;
   #strangerSinceMs = Number.POSITIVE_INFINITY;
@@ -112,7 +121,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#socket
       .on('data', (chunk: Buffer) => this.#receive(chunk))
       .on('end', () => this.#receiveEnd())
-      // A fast reader of a large reply must not keep the event loop from other clients.
+      // Yield between portions of a large reply, so that a fast reader cannot starve other clients.
       .on('drain', () => (this.#replies.hasBacklog ? this.#around.wake(this) : this.turn()))
       .on('error', ({ message }) => log.verbose('client connection failed', this.#facts(message)))
       .on('close', () => this.#close());
@@ -128,7 +137,10 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     };
   }
 
-  /** Sends it at once, but not before the reply that the client is subscribed. */
+  /**
+   * Sends a push message ahead of pending replies, but never before a subscription is confirmed or
+   * in the middle of a streamed reply.
+   */
   push(message: Reply): void {
     if (this.#state !== 'open') return;
     if (this.#isStreaming || this.session.subscriptions?.isOpening === true) {
@@ -163,7 +175,10 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     }
   }
 
-  /** Something has changed: a reply is ready, the socket has room, the input has ended. */
+  /**
+   * Schedules waiting requests and flushes output. Called when a reply is ready, the socket has
+   * drained or the input has ended.
+   */
   turn(): void {
     if (this.#state === 'closed') return;
     if (!this.#queued && this.#mayStart()) this.#askForTurn();
@@ -171,7 +186,10 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#steerReading();
   }
 
-  /** Starts requests until input, turn or room are used up; what is ready is sent soon. */
+  /**
+   * Starts requests until the input is exhausted, the time slice ends or a limit is reached. Then
+   * schedules a flush of the ready replies.
+   */
   takeTurn(nowMs: number): number {
     this.#queued = false;
     if (this.#inputEnded && this.#around.turns.areLate) this.#close();
@@ -194,32 +212,38 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     return endedAtMs;
   }
 
-  /** Checks the time limits. Called every `sweepPeriodMs`. */
+  /** Enforces the timeouts and the soft output limit. Called every `sweepPeriodMs`. */
   sweep(nowMs: number): void {
     const { limits } = this.#around;
-    // A message may have come before the client began to wait.
+    // Flush any push message that was queued before the client blocked.
     if (this.#isBlocked()) this.turn();
     if (this.session.authenticated) this.#strangerSinceMs = Number.POSITIVE_INFINITY;
     else this.#strangerSinceMs = Math.min(this.#strangerSinceMs, nowMs);
     if (this.#isUsed) this.#idleSinceMs = nowMs;
     this.#isUsed = false;
     if (this.#output.isAboveSoft(this.#outputLimit(), nowMs)) {
-      this.#cutForOutput('its replies stayed above the soft output limit');
+      this.#cutForOutput('output buffer stayed above the soft limit of client-output-buffer-limit');
     } else if (nowMs - this.#strangerSinceMs > authenticationMs) {
-      this.#cut('it did not authenticate in time');
+      this.#cut('authentication timed out');
     } else if (nowMs - this.#idleSinceMs > limits.idleMs && !this.#isWaiting()) {
-      this.#cut('it was idle');
+      this.#cut('idle timeout');
     } else if (this.#state === 'ending' && this.#output.isStuck(nowMs)) {
-      this.#cut('it did not take its last replies');
+      this.#cut('timed out waiting for the client to read its remaining replies');
     }
   }
 
-  /** A command waits for a key: it runs alone, so only messages can be behind its reply. */
+  /**
+   * True if a command is blocked on a key. Blocking commands are exclusive, so only push messages
+   * can be queued behind the reply.
+   */
   #isBlocked(): boolean {
     return this.#state === 'open' && this.session.isBlocked;
   }
 
-  /** The client waits for an answer, or for messages. */
+  /**
+   * True if the client is waiting for a reply, or for pub/sub or MONITOR messages, and so is not
+   * idle.
+   */
   #isWaiting(): boolean {
     const { session } = this;
     const awaitsReply = this.#replies.placesCount > 0 && !this.#output.isAwaitingClient;
@@ -231,7 +255,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     return isSubscribed(this.session) ? subscriberOutput : normalOutput;
   }
 
-  /** `chunk` is borrowed. */
+  /** Handles incoming bytes. `chunk` is borrowed: it is valid only during the current tick. */
   #receive(chunk: Buffer): void {
     this.#around.registry.bytesRead += chunk.length;
     if (this.#state !== 'open') return;
@@ -245,18 +269,20 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   }
 
   /**
-   * Closes the connection if a request is too long, or a pipeline grows whose replies are not read.
+   * Closes the connection if its input buffer exceeds the limit, either because one request is too
+   * large or because the client keeps pipelining without reading replies.
    */
   #checkInput(): void {
     const { limits, registry } = this.#around;
     if (this.#state !== 'open' || this.#reader.heldBytes <= limits.queryBytesMax) return;
     registry.queryLimitDisconnections += 1;
-    this.#cut('its input passed client-query-buffer-limit');
+    this.#cut('input buffer exceeded client-query-buffer-limit');
   }
 
   /**
-   * The client sends no more, and still wants its replies. One that waits for a key or in a pause
-   * is taken for gone, as by Redis: what is just being taken for it must go back.
+   * Handles a half-close: the client has finished sending but still expects its replies. As in
+   * Redis, a blocked or paused client is treated as disconnected, so that any element being popped
+   * for it is requeued.
    */
   #receiveEnd(): void {
     this.#inputEnded = true;
@@ -269,13 +295,13 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.turn();
   }
 
-  /** Ends the wait of a command for a key. */
+  /** Ends a blocked command with a null reply and prevents later commands from blocking. */
   #endWait(): void {
     this.session.mayWait = false;
     if (this.session.isBlocked) this.session.wait?.end(nullArray);
   }
 
-  /** Whether a request may start. Most connections that are woken only have replies to send. */
+  /** True if there is input left to process. Most woken connections only have replies to send. */
   #mayStart(): boolean {
     return this.#held !== undefined || !this.#drained || this.#inputEnded;
   }
@@ -297,14 +323,14 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   }
 
   /**
-   * How much input may be read while earlier replies are unsent; 0 for clients that have not
-   * authenticated.
+   * Returns the size of the buffered input, up to which unsent output may grow under backpressure.
+   * Returns 0 for unauthenticated clients.
    */
   #pipelineBytes(): number {
     return this.session.authenticated ? this.#reader.heldBytes : 0;
   }
 
-  /** Starts the next request; false if there is none, or it must wait. */
+  /** Starts the next request. Returns false if there is none or it must wait. */
   #startNext(): boolean {
     const request = this.#held ?? this.#readRequest();
     if (request === undefined) return false;
@@ -373,11 +399,11 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     if (this.#state === 'closed') return;
     this.#window.answered(place, this.#around.system.clock);
     if (this.#around.limits.closesOnUncertain && isUncertain(reply)) {
-      this.#cut('its request may have happened or not');
+      this.#cut('the outcome of a request is unknown and close-on-uncertain is enabled');
       return;
     }
     if (this.#isStreaming && reply instanceof ErrorReply) {
-      this.#cut(`its command failed after part of the reply was sent: ${reply.text}`);
+      this.#cut(`command failed after part of the reply was sent: ${reply.text}`);
       return;
     }
     this.#isStreaming = false;
@@ -400,14 +426,17 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     if (this.#output.flush()) this.#around.wake(this);
     this.#output.confirmDelivered(this.session);
     if (this.#output.isAboveHard(this.#outputLimit())) {
-      this.#cutForOutput('its replies passed client-output-buffer-limit');
+      this.#cutForOutput('output buffer exceeded client-output-buffer-limit');
     } else if (this.#state === 'ending' && this.#replies.placesCount === 0) {
       const isSent = this.#replies.readyBytes === 0;
       if (isSent && !this.#socket.writableEnded) this.#socket.end(() => this.#close());
     }
   }
 
-  /** An ending connection reads on and drops what it reads: unread input would reset the peer. */
+  /**
+   * Pauses or resumes the socket. An ending connection keeps reading and discards the data, because
+   * closing a socket with unread input sends a TCP reset.
+   */
   #steerReading(): void {
     const mayRead = this.#state !== 'open' || this.#mayPile();
     if (mayRead !== this.#socket.isPaused()) return;
@@ -416,20 +445,21 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   }
 
   /**
-   * Whether input may be read beyond the limits, because the client may have to finish its pipeline
-   * before it reads, or may leave while it waits: the end of its input comes behind all the rest.
+   * True if more input may be read. The usual limits are lifted in two cases: a client with unread
+   * replies may need to finish sending its pipeline first, and the disconnect of a blocked or
+   * paused client is only seen after all of its input has been read.
    */
   #mayPile(): boolean {
     const { authenticated, isPaused, wait } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
     const { heldBytes } = this.#reader;
     const waits = isPaused || wait?.on === 'key';
-    // Far from the limit, so that it is not cut off for having waited.
+    // Stop well below the query buffer limit, so that waiting cannot get the client disconnected.
     if (waits && authenticated && heldBytes < this.#around.limits.queryBytesMax / 2) return true;
     return this.#hasRoom() && (this.#drained || heldBytes <= inputPauseBytes);
   }
 
-  /** Starts nothing more; closes when the replies so far are sent. */
+  /** Stops starting requests. The connection closes once the outstanding replies have been sent. */
   #finish(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
@@ -462,7 +492,10 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   }
 }
 
-/** Browsers can be made to send such lines anywhere; what they name is no command. */
+/**
+ * Detects cross-protocol scripting: a browser can be tricked into sending HTTP to any port, and
+ * neither `POST` nor `Host:` is a command.
+ */
 function speaksHttp([word]: Request): boolean {
   return isWord(word, 'post') || isWord(word, 'host:');
 }
@@ -471,7 +504,9 @@ function isUncertain(reply: Reply): boolean {
   return reply instanceof ErrorReply && reply.code === 'uncertain';
 }
 
-/** Node does not publish it; CLIENT LIST shows it. */
+/**
+ * Returns the socket's file descriptor for CLIENT LIST, or -1. Node.js has no public API for it.
+ */
 function descriptor(socket: Socket): number {
   const handle: unknown = Reflect.get(socket, '_handle');
   const hasOne = typeof handle === 'object' && handle !== null && 'fd' in handle;

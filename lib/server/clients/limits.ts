@@ -1,59 +1,73 @@
 /**
- * Limits for one client. Those with a directive follow CONFIG SET. The others are fixed here,
- * because with Redis' defaults one slow reader, or one client without a password, can fill the
- * memory.
+ * Per-client limits. Limits that have a directive follow CONFIG SET. The rest are constants, needed
+ * because Redis' defaults let a single slow reader or unauthenticated client exhaust memory.
  */
 
 import type { Settings } from '../../commands/settings/settings.ts';
 import { noLimit, type OutputLimit, outputLimit } from '../../commands/settings/settings.ts';
 
-/** How many requests a connection may start in one turn of the event loop. */
+/** Maximum number of requests that a connection may start in one time slice. */
 export const requestsPerTurnMax = 128;
-/** How long a connection may start requests in one turn: an MSET costs as much as many GETs. */
+/**
+ * Length of a connection's time slice. A request count is not enough, because one MSET can cost as
+ * much as many GETs.
+ */
 export const turnMs = 0.5;
-/** How many requests of a connection are parsed before the first of them runs. */
+/** Maximum number of pipelined requests that are parsed ahead of execution, for prefetching. */
 export const requestsAheadMax = 32;
 /**
- * How long the turns of all connections may take in one iteration of the event loop, which accepts
- * one new connection. The disk and the replies of as many writes take twice as long again, so 150
- * connections a second are accepted under any load. (With 5 ms it is half of that, without more
- * throughput.)
+ * Time budget for all connections in one event-loop iteration. Each iteration accepts only one new
+ * connection. Committing and replying to the writes takes about twice the budget on top, so 150
+ * connections per second are accepted under any load. A budget of 5 ms halves that rate without
+ * improving throughput.
  */
 export const iterationMs = 2;
 
-/** A connection with so much unsent output starts no requests and reads no input. */
+/** Amount of unsent output above which a connection applies backpressure to new requests. */
 export const outputPauseBytes = 1024 * 1024;
-/** The same for a client that has not authenticated (CVE-2025-21605). */
+/** The lower backpressure threshold for unauthenticated clients (CVE-2025-21605). */
 export const strangerOutputPauseBytes = 64 * 1024;
-/** How many replies may be pending; further requests wait unread. See `PipelineWindow`. */
+/**
+ * Maximum number of pending replies per connection. Further requests stay unread. See
+ * `PipelineWindow`.
+ */
 export const placesMax = 1000;
-/** So many to begin with. */
+/** Number of pending replies that a new connection is allowed. */
 export const firstPlaces = 100;
-/** Where all of them are answered sooner, there may be twice as many. */
+/** The pipeline window doubles if a full window of requests completes in less than this time. */
 export const promptMs = 250;
-/** Where that takes longer, half as many: `request-timeout-ms` is 5 s, and other clients come. */
+/**
+ * The pipeline window is halved if a full window of requests takes longer than this. The margin to
+ * `request-timeout-ms` (5 s) allows for new load from other clients.
+ */
 export const leisurelyMs = 1000;
-/** The arguments and expected replies of a connection's unanswered requests. See `ByteWindow`. */
+/**
+ * Maximum total size of the arguments and expected replies of a connection's in-flight requests.
+ * See `ByteWindow`.
+ */
 export const inFlightBytesMax = 16 * 1024 * 1024;
 /** The assumed size of a read command's reply until the connection has seen some. */
 export const firstReplyEstimateBytes = 1024 * 1024;
-/** How much input may wait behind a request that waits for its turn. */
+/**
+ * Reading pauses when more than this much input is buffered behind a request that is waiting to
+ * start.
+ */
 export const inputPauseBytes = 256 * 1024;
 
-/** How long a client may take to authenticate, if there is a password. */
+/** Time allowed for a client to authenticate when a password is required. */
 export const authenticationMs = 10_000;
-/** A closing connection is cut if the client reads nothing for so long. */
+/** A closing connection is dropped if the client reads nothing for this long. */
 export const stuckMs = 10_000;
-/** How often the time limits in this file are checked. */
+/** Interval at which the timeouts in this file are checked. */
 export const sweepPeriodMs = 1000;
-/** A process that has not looked for so long has stood still. */
+/** A gap of more than this between two sweeps means that the process was stalled. */
 export const standstillMs = 2 * sweepPeriodMs;
 
-/** The limits set by directives, as numbers; always the current values. */
+/** The parsed values of the client limit directives, updated on CONFIG SET. */
 export class ClientLimits {
   bulkBytesMax = 0;
   queryBytesMax = 0;
-  /** The limits of replies, and of messages to subscribers. */
+  /** Output buffer limits for normal clients and for subscribers. */
   normalOutput: OutputLimit = noLimit;
   subscriberOutput: OutputLimit = noLimit;
   idleMs = 0;

@@ -1,6 +1,6 @@
 /**
- * The sockets on which clients arrive: one server for each address of `bind`, plain or with TLS,
- * and one for `unixsocket`.
+ * Listening sockets for clients: a TCP or TLS server for each `bind` address, and one for
+ * `unixsocket`.
  */
 import { chmodSync, lstatSync, unlinkSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
@@ -15,14 +15,14 @@ export interface TlsOptions extends NodeTlsOptions {
 }
 
 export interface ClientListener {
-  /** 0 for a path. */
+  /** The bound TCP port, or 0 for a Unix socket. */
   readonly port: number;
-  /** Accepts no more connections; calls back when the last one is closed. */
+  /** Stops accepting connections. Resolves when the last connection has closed. */
   close(): Promise<void>;
 }
 
 export interface TlsListener extends ClientListener {
-  /** Later connections are greeted with these certificates. */
+  /** Replaces the certificates and options used for new connections. */
   renew(options: TlsOptions): void;
 }
 
@@ -30,20 +30,20 @@ export interface ListenerEvents {
   /** Maximum number of connections that the kernel queues ahead of `onConnection`. */
   readonly backlog: number;
   /**
-   * The bytes of its `data` events are borrowed for the turn. `path`: where it came, if that is a
-   * Unix socket.
+   * Called for each new connection. The buffers of the socket's `data` events are valid only during
+   * the current tick. `path` is set for a Unix socket.
    */
   onConnection(socket: Socket, path?: string): void;
   onError(error: Error): void;
-  /** A client did not finish its greeting with TLS. */
+  /** Called when a client fails the TLS handshake. */
   onRefused(reason: string, socket: Socket): void;
 }
 
 const socketOptions = { allowHalfOpen: true, noDelay: true } as const;
-/** A client that does not finish its handshake holds a descriptor for so long. */
+/** Limits how long an unfinished TLS handshake can hold a file descriptor. */
 const handshakeMs = 10_000;
 
-/** Rejects with a ListenError. */
+/** Listens for plain TCP connections. Rejects with a `ListenError`. */
 export function listenForClients(
   host: string,
   port: number,
@@ -53,8 +53,8 @@ export function listenForClients(
 }
 
 /**
- * The same with TLS. A connection is the client's once both have greeted each other; until then it
- * ends when either side wants it to, and holds up no stop.
+ * Listens for TLS connections and passes each to `onConnection` after its handshake. During the
+ * handshake a connection cannot be half-open and does not delay shutdown.
  */
 export async function listenWithTls(
   host: string,
@@ -82,7 +82,8 @@ export async function listenWithTls(
     socket.once('close', () => greeted.delete(peer));
   });
   server.on('tlsClientError', (error: Error & { reason?: string }, socket) => {
-    // Without a reason it went away or fell silent, as those do that only look for an open port.
+    // An error without a reason is a disconnect or a timeout, typically a port probe, and is not
+    // reported.
     const reason = socket.authorizationError ?? error.reason;
     if (reason) events.onRefused(String(reason), socket);
     socket.destroy();
@@ -92,7 +93,7 @@ export async function listenWithTls(
     if (next === current) return;
     server.setSecureContext(next);
     current = next;
-    // Of these two the server itself keeps account.
+    // These two options are properties of the server, so `setSecureContext` does not update them.
     const { requestCert, rejectUnauthorized } = next;
     Object.assign(server, { requestCert, rejectUnauthorized });
   };
@@ -116,8 +117,8 @@ function peerOf({ remoteAddress, remotePort }: Socket): string {
 }
 
 /**
- * An empty file there is replaced, as is a socket that an ended process has left. `mode`: 0 for
- * that of the umask.
+ * Listens on a Unix socket, replacing a stale socket or an empty file at `path`. If `mode` is 0,
+ * the umask determines the permissions.
  */
 export async function listenAtPath(
   path: string,

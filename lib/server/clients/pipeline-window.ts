@@ -1,13 +1,14 @@
 /**
- * How many requests of one connection are under way at once. Each must be answered in time from its
- * start on, so a long pipeline begins no more of them than the node, or its ring, gets through well
- * before that. The request that fills the window has all others before it: its time tells.
+ * An adaptive limit on a connection's in-flight requests. A request's timeout runs from the moment
+ * it starts, so a long pipeline must start only as many requests as the node or ring can complete
+ * well within the timeout. The window is resized according to the latency of the request that
+ * filled it, which queues behind all the others.
  */
 import { firstPlaces, leisurelyMs, placesMax, promptMs } from './limits.ts';
 
 export class PipelineWindow<Request> {
   #size = firstPlaces;
-  /** The request that filled the window, until it is answered. */
+  /** The request that filled the window and is being timed. */
   #last: Request | undefined;
   #sinceMs = 0;
 
@@ -15,7 +16,7 @@ export class PipelineWindow<Request> {
     return underWay < this.#size;
   }
 
-  /** `underWay`: with this one. */
+  /** Records the start of a request. `inFlight` includes this request. */
   began(request: Request, underWay: number, nowMs: number): void {
     if (this.#last !== undefined || this.hasRoom(underWay)) return;
     this.#last = request;

@@ -1,9 +1,9 @@
 /**
- * The replies of one connection, in the order of its requests, though they become ready in any
- * order. A request that cannot be answered at once reserves a place; replies that are ready at once
- * are encoded straight into the output when no place is open, else behind the last open place.
+ * Keeps a connection's replies in request order, although they may complete in any order. A request
+ * that cannot complete immediately reserves a `PendingReply`. An immediate reply is encoded
+ * directly into the output if nothing is pending, and otherwise behind the last pending reply.
  *
- * Invariant: the output can be sent now; all bytes in places come after it.
+ * Invariant: the output can always be sent, and precedes all bytes held by pending replies.
  */
 import Denque from 'denque';
 import type { Listener } from '../../base/later.ts';
@@ -13,13 +13,16 @@ import type { ReplyEstimate } from './byte-window.ts';
 
 /** The connection that the replies belong to. */
 export interface Awaiting {
-  /** The reply for a place has arrived. */
+  /** Called when the value of a pending reply is available. */
   fill(place: Place, reply: Reply): void;
-  /** A bug of this program prevents the reply. */
+  /** Called when an internal error (a bug) prevents the reply. */
   broken(error: unknown): void;
 }
 
-/** A pending reply, and the encoded replies right behind it. */
+/**
+ * A placeholder for the reply to an in-flight request, plus the encoded replies queued directly
+ * behind it.
+ */
 export class Place implements Listener<Reply> {
   ready = false;
   /** See `ByteWindow`. */
@@ -54,12 +57,14 @@ export class ReplyQueue {
     this.#output = new ReplyWriter(pages);
   }
 
-  /** The number of places that are open, or ready behind an open one. */
+  /**
+   * Number of pending replies, including completed ones that are queued behind an incomplete one.
+   */
   get placesCount(): number {
     return this.#places.length;
   }
 
-  /** The number of places so far. */
+  /** Total number of pending replies reserved since the connection was opened. */
   get reserved(): number {
     return this.#reserved;
   }
@@ -77,12 +82,12 @@ export class ReplyQueue {
     return this.#output.hasOverflowed;
   }
 
-  /** Bytes that are encoded but behind an open place. */
+  /** Number of encoded bytes that are queued behind an incomplete reply. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** Adds a reply that is ready. */
+  /** Appends a reply that is available immediately. */
   add(reply: Reply, protocol: Protocol): void {
     const last = this.#places.peekBack();
     if (last === undefined) {
@@ -93,14 +98,14 @@ export class ReplyQueue {
     this.#writeWaiting(last.behind, reply, protocol);
   }
 
-  /** What no request has asked for goes before the replies that are still to come. */
+  /** Writes an out-of-band message ahead of all pending replies. */
   push(message: Reply, protocol: Protocol): void {
     this.#output.write(message, protocol);
   }
 
   /**
-   * Lets pass what was added behind the first open place: its reply may take for ever, and no other
-   * is still to come.
+   * Moves the messages queued behind the first pending reply to the output. Used for a blocked
+   * command, which may wait indefinitely and is the only request in flight.
    */
   letPass(): void {
     const first = this.#places.peekFront();
@@ -114,7 +119,7 @@ export class ReplyQueue {
     return place;
   }
 
-  /** Fills a place with its reply, once. Returns the size of the reply. */
+  /** Completes a pending reply and returns its encoded size. Must be called only once per reply. */
   fill(place: Place, reply: Reply, protocol: Protocol): number {
     const before = this.readyBytes + this.#waitingBytes;
     place.ready = true;
@@ -128,7 +133,7 @@ export class ReplyQueue {
     return this.readyBytes + this.#waitingBytes - before;
   }
 
-  /** Returns the output that can be sent now. */
+  /** Removes and returns the output that is ready to send. */
   take(): Buffer[] {
     return this.#output.take();
   }

@@ -1,12 +1,12 @@
 /**
- * The server for Redis clients: accepts or refuses connections, wakes those with new replies, and
- * closes those that exceed their limits.
+ * The server for Redis clients. It accepts or rejects connections, flushes their replies and closes
+ * connections that exceed their limits.
  *
- * Replies that become ready (a batch of writes reaching the disk answers hundreds) only mark their
- * connections. When the event loop has looked at all of them each marked one sends everything in
- * one write, so that clients are woken together, as by Redis' beforeSleep. That happens in the
- * iteration of the commit: an iteration later, clients would fall into two groups that take turns,
- * and there would be twice as many commits.
+ * A completed reply only marks its connection as woken; a single commit can complete hundreds of
+ * replies. After the event loop has polled all connections, each marked connection sends its output
+ * in one write, so clients wake up together, as with Redis' beforeSleep. The flush runs in the same
+ * iteration as the commit. If it ran one iteration later, the clients would split into two
+ * alternating groups and the number of commits would double.
  */
 import type { Socket } from 'node:net';
 import { listenOnAll } from '../../base/runtime/listening.ts';
@@ -33,12 +33,15 @@ import {
 import { Turns } from './turns.ts';
 
 export interface RespServerOptions {
-  /** As the words of the directive: `*`, `-::*`, `127.0.0.1`. */
+  /** Addresses in the syntax of the `bind` directive, such as `*`, `-::*` or `127.0.0.1`. */
   readonly binds: readonly string[];
-  /** 0: any free one; left out: none, and clients come by the other ways. */
+  /**
+   * The plain TCP port. 0 selects a free port. If omitted, clients can connect only through TLS or
+   * the Unix socket.
+   */
   readonly port?: number;
   readonly tls?: { readonly port: number; options(): TlsOptions };
-  /** `mode`: 0 for that of the umask. */
+  /** If `mode` is 0, the umask determines the socket's permissions. */
   readonly unixSocket?: { readonly path: string; readonly mode: number };
   /** How long `close` waits for commands in flight. */
   readonly closeMs?: number;
@@ -52,11 +55,12 @@ export interface RespServerPorts {
 }
 
 const closeMsDefault = 2000;
-/** How often attacks are logged, so that they cannot fill the log (as in Redis). */
+/** Minimum interval between attack warnings, so that they cannot flood the log (as in Redis). */
 const attackLogPeriodMs = 60_000;
 const attackWarning =
-  'Possible SECURITY ATTACK detected. Somebody sends POST or Host: to this port, as a browser or ' +
-  'server does that is misused to reach it (cross protocol scripting). Connection aborted.';
+  'Possible SECURITY ATTACK detected. A client sent POST or Host: to this port, which ' +
+  'suggests a cross protocol scripting attack through a browser or web server. ' +
+  'Connection aborted.';
 
 export class RespServer {
   readonly #settings: Settings;
@@ -66,7 +70,7 @@ export class RespServer {
   readonly #options: RespServerOptions;
   readonly #around: Surroundings;
   readonly #connections = new Set<Connection>();
-  /** Connections to run when this turn is over. */
+  /** Connections to service at the end of this event-loop iteration. */
   #woken: Connection[] = [];
   #isTurnDue = false;
   readonly #listeners: ClientListener[] = [];
@@ -99,22 +103,23 @@ export class RespServer {
     ports.users.onOpen = () => this.#letAllIn();
   }
 
-  /** The port that clients reach; known once `listen` has resolved. */
+  /** The bound client port. Valid once `listen` has resolved. */
   get port(): number {
     return this.#port;
   }
 
-  /** Rejects with a ListenError. */
+  /** Opens all configured listeners. Rejects with a `ListenError`. */
   async listen(): Promise<void> {
     const { binds, port, tls, unixSocket } = this.#options;
     const events: ListenerEvents = {
       // Node.js would replace 0 with its default.
       backlog: Math.max(1, this.#settings.number('tcp-backlog')),
       onConnection: (socket, path) => this.#welcome(socket, path),
-      onError: ({ message }) => this.#system.log.warning(`cannot accept: ${message}`),
+      onError: ({ message }) =>
+        this.#system.log.warning(`failed to accept a client connection: ${message}`),
       onRefused: (reason, { remoteAddress, remotePort }) => {
         const client = endpoint(remoteAddress, remotePort);
-        this.#system.log.notice('a client failed to begin TLS', { client, reason });
+        this.#system.log.notice('client TLS handshake failed', { client, reason });
       },
     };
     if (tls !== undefined) {
@@ -141,8 +146,8 @@ export class RespServer {
   }
 
   /**
-   * Accepts no new connections and starts no more requests, waits for pending replies for a limited
-   * time, then closes. May be called twice.
+   * Stops accepting connections and starting requests, waits up to `closeMs` for pending replies,
+   * then closes all connections. Idempotent.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -158,7 +163,7 @@ export class RespServer {
     await Promise.all(listenersGone);
   }
 
-  /** Waits until the last connection is closed, or the time is over. */
+  /** Resolves when the last connection has closed, or after `limitMs`. */
   #drain(limitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#system.timers.after(limitMs, resolve);
@@ -169,7 +174,7 @@ export class RespServer {
     });
   }
 
-  /** The certificates have changed. */
+  /** Applies the current certificates to all TLS listeners. */
   renewTls(): void {
     const options = this.#options.tls?.options();
     if (options !== undefined) for (const listener of this.#tlsListeners) listener.renew(options);
@@ -215,7 +220,10 @@ export class RespServer {
     return session;
   }
 
-  /** The default user needs no password any more. */
+  /**
+   * Marks all sessions as authenticated. Called when the default user no longer requires a
+   * password.
+   */
   #letAllIn(): void {
     for (const { session } of this.#connections) session.authenticated = true;
   }
@@ -239,7 +247,10 @@ export class RespServer {
     this.#system.timers.soon(() => this.#turn());
   }
 
-  /** Connections that are woken meanwhile run in the next turn. */
+  /**
+   * Services the woken connections. A connection that is woken during this call is serviced in the
+   * next iteration.
+   */
   #turn(): void {
     this.#isTurnDue = false;
     const woken = this.#woken;
@@ -269,7 +280,7 @@ function turnAway(socket: Socket, text: string): void {
   socket.end(`-${text}\r\n`, () => socket.destroy());
 }
 
-/** `127.0.0.1:6379`, `[::1]:6379`, `/run/redis.sock:0`. */
+/** Formats an address as `127.0.0.1:6379`, `[::1]:6379` or `/run/redis.sock:0`. */
 function endpoint(address: string | undefined, port: number | undefined): string {
   const host = address ?? '?';
   return `${host.includes(':') ? `[${host}]` : host}:${port ?? 0}`;

@@ -1,32 +1,32 @@
 /**
- * Shares the event loop among connections. In one iteration the loop reads all readable sockets,
- * and only then accepts one new connection (libuv of Node 20) and learns that writes have reached
- * the disk. If each of fifty busy connections took 2 ms, an iteration would take 100 ms, and a
- * client behind a few dozen new ones would wait for seconds. So all connections share one budget.
+ * Shares event-loop time fairly among connections. In each iteration, the loop reads all readable
+ * sockets before it accepts a single new connection (libuv in Node 20) and handles completed disk
+ * writes. If fifty busy connections took 2 ms each, an iteration would last 100 ms, and a client
+ * queued behind a few dozen other new clients would wait for seconds. All connections therefore
+ * share one time budget.
  *
- * While an iteration has time left, a connection with work runs at once. Otherwise it is queued and
- * runs in a later iteration, in the order of the queue. `connection.ts` limits the turn of a single
- * connection.
+ * A connection runs immediately while the iteration has budget left. Otherwise it is queued and
+ * runs in a later iteration, in FIFO order. `connection.ts` limits the length of each time slice.
  *
- *   time that connections take in one iteration <= iterationMs + one turn
+ *   time spent on connections per iteration <= `iterationBudgetMs` + one time slice
  *
- * After a standstill of the process, connections wait until the loop has looked at all of them once
- * more. What their clients sent meanwhile may be old, and many have gone: other nodes have served
- * them since, and must not be overruled.
+ * After a process pause, no connection runs until the loop has polled all of them again, which
+ * reveals disconnects. Requests received during the pause may be stale: their clients may have
+ * moved to another node, and the newer writes made there must not be overwritten.
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { iterationMs, standstillMs } from './limits.ts';
 
 export interface TurnTaker {
-  /** Called once for each time that it asked. Returns when its last command ended. */
+  /** Called once per requested time slice. Returns the time at which the last command finished. */
   takeTurn(nowMs: number): number;
 }
 
 export class Turns {
   readonly #system: System;
   readonly #waiting = new Fifo<TurnTaker>();
-  /** The time used in this iteration, which ends when the queue is run. */
+  /** Time used in the current iteration. Reset each time the queue is processed. */
   #spentMs = 0;
   #awaitsNext = false;
   #lookedAtMs = Number.POSITIVE_INFINITY;
@@ -36,12 +36,12 @@ export class Turns {
     this.#system = system;
   }
 
-  /** Called every `sweepPeriodMs`. */
+  /** Records that the process is running, for stall detection. Called every `sweepPeriodMs`. */
   look(): void {
     this.#lookedAtMs = this.#noteStandstill();
   }
 
-  /** Whether the process has stood still, and gone on a moment ago. */
+  /** True if the process has just resumed from a stall. */
   get areLate(): boolean {
     return this.#noteStandstill() - this.#wentOnAtMs < standstillMs;
   }
@@ -52,7 +52,7 @@ export class Turns {
     return nowMs;
   }
 
-  /** Gives a turn now, or in a later iteration after those that wait. */
+  /** Runs the connection immediately if possible, and otherwise queues it for a later iteration. */
   ask(taker: TurnTaker): void {
     if (this.areLate) {
       this.#system.timers.soon(() => this.askAgain(taker));
@@ -63,7 +63,7 @@ export class Turns {
     this.#awaitNext();
   }
 
-  /** Gives another turn in a later iteration, for a connection with more work. */
+  /** Queues a connection that has more work for a later iteration. */
   askAgain(taker: TurnTaker): void {
     this.#waiting.push(taker);
     this.#awaitNext();
@@ -75,7 +75,10 @@ export class Turns {
     this.#system.timers.soon(this.#next);
   }
 
-  /** Connections that ask while this runs get their turn in the next iteration. */
+  /**
+   * Runs queued connections until the budget is spent. Connections queued during this call wait for
+   * the next iteration.
+   */
   readonly #next = (): void => {
     this.#awaitsNext = false;
     this.#spentMs = 0;

@@ -9,8 +9,8 @@ export const announceDirectives: readonly OwnDirective[] = [
     ...hostAddress,
     mutable: true,
     summary:
-      'Host under which others reach this node; default: the first bound address. A change ' +
-      'applies to clients at once and to other nodes after a restart.',
+      'Host at which clients and peers reach this node; defaults to the first bound ' +
+      'address. A change applies to clients immediately and to peers after a restart.',
   },
   {
     name: 'announce-port',
@@ -18,7 +18,7 @@ export const announceDirectives: readonly OwnDirective[] = [
     default: '0',
     ...integer(0, 65_535),
     mutable: true,
-    summary: 'Client port that others are told; 0 means port.',
+    summary: 'Client port that this node announces; 0 means the value of port.',
   },
   {
     name: 'cluster-announce-tls-port',
@@ -82,8 +82,8 @@ export const clusterDirectives: readonly OwnDirective[] = [
     ...choice('ip', 'hostname', 'unknown-endpoint'),
     mutable: true,
     summary:
-      'What cluster clients connect to: ip, hostname, or unknown-endpoint (the host they ' +
-      'already use).',
+      'Endpoint that cluster clients connect to: ip, hostname, or unknown-endpoint (the ' +
+      'host they already use).',
   },
   {
     name: 'cluster-require-full-coverage',

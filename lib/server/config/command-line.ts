@@ -1,4 +1,7 @@
-/** `redynamo [file.conf] [--directive value ...] [-]`, spelled as redis-server takes it. */
+/**
+ * Parses the command line, which has redis-server's syntax: `redynamo [file.conf] [--directive
+ * value ...] [-]`.
+ */
 import { bytesOf, textOf } from '../../base/byte-text.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 import { ConfigError, directiveOf } from './config.ts';
@@ -7,15 +10,20 @@ export interface CommandLine {
   readonly help: boolean;
   readonly version: boolean;
   readonly file: string | undefined;
-  /** `-`, first or last: directives come from standard input too. */
+  /**
+   * True if the first or last argument is `-`, which reads further directives from standard input.
+   */
   readonly standardInput: boolean;
-  /** Directives in their order. */
+  /** The directives, in command-line order. */
   readonly given: readonly (readonly [name: string, args: readonly string[]])[];
 }
 
-/** Does not check names and values; the caller does. Throws a ConfigError. */
+/**
+ * Splits the arguments into directives, leaving the validation of names and values to the caller.
+ * Throws a `ConfigError` on a syntax error.
+ */
 export function parseCommandLine(args: readonly string[]): CommandLine {
-  // Behind the first argument `-v` may be a password.
+  // Short flags count only as the first argument. Anywhere else, `-v` could be a password.
   const help = args.includes('--help') || args[0] === '-h';
   const version = args.includes('--version') || args[0] === '-v';
   const given: [string, string[]][] = [];
@@ -34,13 +42,16 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   return { help, version, file, standardInput, given };
 }
 
-/** `--port`, `--port=7000`, or a whole line in one argument, as compose files have it. */
+/**
+ * Parses `--port`, `--port=7000`, or a directive and its values in one argument, as is common in
+ * Compose files. Returns undefined if `arg` names no known directive.
+ */
 function directiveIn(arg: string): [string, string[]] | undefined {
   const [, name = '', sign, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
   const isKnown = name.toLowerCase() === 'include' || directiveOf(name) !== undefined;
   if (!isKnown) return undefined;
   if (sign === '=') return [name, value === '' ? [] : [value]];
   const words = splitInline(bytesOf(value))?.map(textOf);
-  if (words === undefined) throw new ConfigError(`unbalanced quotes behind --${name}`);
+  if (words === undefined) throw new ConfigError(`unbalanced quotes after --${name}`);
   return [name, words];
 }

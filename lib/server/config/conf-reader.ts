@@ -1,6 +1,6 @@
 /**
- * Collects the directives from files, their includes and the command line, and applies them
- * together. All errors are reported in one message, each with its place.
+ * Collects directives from configuration files, their includes and the command line, then applies
+ * them together. All errors are reported in one message, each with its file and line.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -10,7 +10,7 @@ import { globMatches } from '../../base/glob.ts';
 import { confLines } from './conf-text.ts';
 import { type Config, ConfigError, directiveOf } from './config.ts';
 
-/** The most errors reported; a file with more is no configuration. */
+/** Maximum number of errors listed. A file with more is probably not a configuration file. */
 const faultsMax = 50;
 const wildcard = /[*?[]/;
 const standardInput = 0;
@@ -18,19 +18,21 @@ const standardInput = 0;
 interface Line {
   readonly name: string;
   readonly args: readonly string[];
-  /** `x.conf:3`; empty: the command line. */
+  /** File and line, such as `x.conf:3`, or empty for the command line. */
   readonly place: string;
 }
 
 export class ConfReader {
   readonly #lines: Line[] = [];
   readonly #faults: string[] = [];
-  /** The files that are being read, each included by the one before. */
+  /** The chain of files currently being read, used to detect include cycles. */
   readonly #open: string[] = [];
-  /** As in Redis, `dir` changes the working directory for what comes after it. */
+  /** The base of relative paths. As in Redis, `dir` changes it for all subsequent lines. */
   #directory = '.';
 
-  /** `place`: where it is included. */
+  /**
+   * Reads a configuration file. `location` identifies the `include` line that refers to it, if any.
+   */
   file(path: string, place = ''): void {
     const full = resolve(this.#directory, path);
     if (this.#open.includes(full)) this.#fault(place, `${path} includes itself`);
@@ -44,7 +46,7 @@ export class ConfReader {
   directive(name: string, args: readonly string[], place = ''): void {
     const [first = ''] = args;
     if (name.toLowerCase() === 'include') {
-      if (args.length === 0) this.#fault(place, 'include which file?');
+      if (args.length === 0) this.#fault(place, 'include requires a file name');
       for (const path of args) this.#include(path, place);
       return;
     }
@@ -52,7 +54,10 @@ export class ConfReader {
     this.#lines.push({ name, args, place });
   }
 
-  /** Throws one ConfigError with all faults; then the configuration is half applied. */
+  /**
+   * Applies all directives. Throws a single `ConfigError` that lists every error, in which case
+   * `config` is only partly updated.
+   */
   apply(config: Config): void {
     this.give(config);
     const faults = this.#faults;
@@ -60,10 +65,10 @@ export class ConfReader {
     if (faults.length === 1) throw new ConfigError(faults[0] ?? '');
     const shown = faults.slice(0, faultsMax);
     if (faults.length > shown.length) shown.push(`and ${faults.length - shown.length} more`);
-    throw new ConfigError(`the configuration has ${faults.length} faults\n  ${shown.join('\n  ')}`);
+    throw new ConfigError(`the configuration has ${faults.length} errors\n  ${shown.join('\n  ')}`);
   }
 
-  /** Applies what is right. */
+  /** Applies the valid directives and records an error for each invalid one. */
   give(config: Config): void {
     for (const { name, args, place } of this.#effective()) {
       try {
@@ -73,12 +78,12 @@ export class ConfReader {
         this.#fault(place, error.message);
       }
     }
-    // As CONFIG GET of Redis shows it.
+    // Make `dir` absolute, which is how Redis reports it in CONFIG GET.
     config.give('dir', [resolve(config.text('dir'))]);
     config.home = this.#directory;
   }
 
-  /** Without lines that a later one replaces. */
+  /** Returns the lines that are not overridden by a later line. */
   #effective(): readonly Line[] {
     const last = new Map<unknown, Line>();
     for (const line of this.#lines) {
@@ -107,7 +112,10 @@ export class ConfReader {
     this.#open.pop();
   }
 
-  /** A pattern may match nothing, so that a directory for more files may be empty. */
+  /**
+   * Includes a file or a glob pattern. A pattern may match nothing, which allows an empty drop-in
+   * directory.
+   */
   #include(path: string, place: string): void {
     if (!wildcard.test(path)) this.file(path, place);
     else {
@@ -121,7 +129,10 @@ export class ConfReader {
   }
 }
 
-/** The paths below `parent` that fit, in the order of their bytes; hidden ones only by name. */
+/**
+ * Returns the paths under `parent` that match the glob segments, in byte order. Hidden files match
+ * only if the segment starts with a dot.
+ */
 function matches(parent: string, [segment, ...rest]: readonly string[]): readonly string[] {
   if (segment === undefined) return existsSync(bytesOf(parent)) ? [parent] : [];
   if (!wildcard.test(segment)) return matches(`${parent}/${segment}`, rest);

@@ -1,20 +1,20 @@
 /**
- * The text of a redis.conf as people save it: in UTF-8 with or without a byte-order mark, in UTF-16
- * as Windows writes it, or in any code page; with the line ends of any system. A line is split into
- * words as Redis does it, and the words are bytes.
+ * Decodes and tokenizes a redis.conf file. Accepts UTF-8 with or without a byte-order mark, UTF-16
+ * as written by Windows, or any code page, with any style of line ending. Lines are split into
+ * words by Redis' rules, and words may contain arbitrary bytes.
  */
 import { trimAscii } from '../../base/ascii.ts';
 import { textOf } from '../../base/byte-text.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 
 export interface ConfLine {
-  /** From 1. */
+  /** The 1-based line number. */
   readonly number: number;
-  /** At least one; undefined: the quotes are unbalanced. */
+  /** One or more words, or undefined if the line has unbalanced quotes. */
   readonly words: readonly string[] | undefined;
 }
 
-/** The lines that say something. */
+/** Tokenizes the file, skipping blank lines and comments. */
 export function confLines(file: Buffer): readonly ConfLine[] {
   return rawLines(file).flatMap((line, index) => {
     const trimmed = trimAscii(line);
@@ -24,7 +24,7 @@ export function confLines(file: Buffer): readonly ConfLine[] {
   });
 }
 
-/** Each byte a character. */
+/** Splits the file into lines, decoded as Latin-1 so that each character represents one byte. */
 export function rawLines(file: Buffer): readonly string[] {
   return inBytes(file)
     .toString('latin1')
@@ -33,7 +33,10 @@ export function rawLines(file: Buffer): readonly string[] {
 
 const marks = { utf8: [0xef, 0xbb, 0xbf], utf16le: [0xff, 0xfe], utf16be: [0xfe, 0xff] } as const;
 
-/** Without its mark, and UTF-16 as UTF-8. The first character of a redis.conf is ASCII. */
+/**
+ * Strips the byte-order mark and converts UTF-16 to UTF-8. UTF-16 without a mark is detectable
+ * because a redis.conf starts with an ASCII character.
+ */
 export function inBytes(file: Buffer): Buffer {
   const startsWith = (bytes: readonly number[]) => bytes.every((byte, at) => file[at] === byte);
   if (startsWith(marks.utf8)) return file.subarray(marks.utf8.length);

@@ -1,4 +1,7 @@
-/** CONFIG REWRITE: the file, with its includes, then says what is in force. */
+/**
+ * Implements CONFIG REWRITE: updates the configuration file so that, together with its includes, it
+ * reproduces the running configuration.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { bytesOf } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -8,7 +11,7 @@ import { replaceFile } from './replace-file.ts';
 import { rewritten } from './rewriting.ts';
 import type { Directive } from './values.ts';
 
-/** Throws a RedisError. Whatever happens, the file is the old one or the new one. */
+/** Replaces the configuration file atomically. Throws a `RedisError` on an I/O error. */
 export function rewriteConfFile(config: Config, defaultUser: string): void {
   try {
     rewrite(config, defaultUser);
@@ -24,7 +27,8 @@ function rewrite(config: Config, defaultUser: string): void {
   replaceFile(path, (temporary) => {
     const first = rewritten(readFileSync(bytesOf(path)), config, changedSince(path, config));
     writeFileSync(bytesOf(temporary), first);
-    // An include behind a line may say otherwise, and the last word counts.
+    // A later include may override a rewritten line. The last value wins, so append those
+    // directives again at the end.
     overruleUsers(saidIn(temporary), config, defaultUser);
     const overruled = changedSince(temporary, config);
     writeFileSync(bytesOf(temporary), rewritten(first, config, overruled, true));
@@ -32,8 +36,8 @@ function rewrite(config: Config, defaultUser: string): void {
 }
 
 /**
- * An include would bring back a deleted user, which is written as one that cannot log in, and what
- * the default user no longer is.
+ * Overrides stale `user` lines in included files, which would otherwise restore a deleted user or
+ * the default user's old rules. A deleted user is written as disabled.
  */
 function overruleUsers(said: Config, config: Config, defaultUser: string): void {
   const names = (from: Config) =>
@@ -48,7 +52,7 @@ function overruleUsers(said: Config, config: Config, defaultUser: string): void 
   }
 }
 
-/** What the file says with its includes, as far as it is right. */
+/** Loads the file and its includes into a new `Config`, ignoring invalid lines. */
 function saidIn(path: string): Config {
   const said = new Config();
   const reader = new ConfReader();
@@ -57,7 +61,7 @@ function saidIn(path: string): Config {
   return said;
 }
 
-/** What the file says otherwise than it is. */
+/** Returns the directives whose values in the file differ from the running configuration. */
 function changedSince(path: string, config: Config): readonly Directive[] {
   const said = saidIn(path);
   return allDirectives.filter(

@@ -1,9 +1,9 @@
 /**
- * The directives in force, over one table for files, the command line and CONFIG.
+ * The running configuration. Files, the command line and CONFIG share one table of directives.
  *
- * A directive that is given twice counts once, the last one; where lines add up (`quorum-db`,
- * `client-output-buffer-limit`, `save`) each replaces those with the same first word. Values are
- * text that may hold any bytes (`base/byte-text.ts`).
+ * If a directive appears twice, the last value wins. For cumulative directives (`quorum-db`,
+ * `client-output-buffer-limit`, `save`), a line replaces only earlier lines with the same first
+ * argument. Values are strings that can represent arbitrary bytes (`base/byte-text.ts`).
  */
 import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -28,12 +28,15 @@ const byName: ReadonlyMap<string, Directive> = new Map(
 );
 const withoutEffect: ReadonlySet<Directive> = new Set(directivesWithoutEffect);
 
-/** The directive of that name, in any case. */
+/** Looks up a directive by name or alias, ignoring case. */
 export function directiveOf(name: string): Directive | undefined {
   return byName.get(name.toLowerCase());
 }
 
-/** A mistake in a file or on the command line; the message is all that the operator sees. */
+/**
+ * An error in a configuration file or on the command line. The operator sees only the message,
+ * without a stack trace.
+ */
 export class ConfigError extends Error {
   constructor(message: string) {
     super(message);
@@ -41,29 +44,34 @@ export class ConfigError extends Error {
   }
 }
 
-/** Why the directives may not be what they would be; undefined: they may. */
+/**
+ * Validates a proposed configuration, whose values `text` returns. Returns the reason for rejecting
+ * it, or undefined if it is valid.
+ */
 export type Guard = (text: (name: string) => string) => string | undefined;
 
-/** CONFIG SET uses `set`; listeners are told of changes. */
+/** Holds the value of every directive and notifies listeners when CONFIG SET changes one. */
 export class Config {
   readonly #values = new Map<string, string>(allDirectives.map((row) => [row.name, row.default]));
-  /** Values as they were read last: some are asked for with every request. */
+  /** Cache of parsed numeric values, some of which are read on every request. */
   readonly #numbers = new Map<string, { readonly text: string; readonly number: number }>();
   readonly #given = new Set<string>();
   /** The configured values of the directives that `override` has replaced. */
   readonly #overridden = new Map<string, string>();
   readonly #listeners = new Map<string, (() => void)[]>();
   readonly #guards = new Map<string, Guard>();
-  /** Absolute path of the file read, or empty. */
+  /** Absolute path of the configuration file, or empty if there is none. */
   file = '';
-  /** Where relative paths start: `dir`, as in Redis, if a file or the command line gives it. */
+  /**
+   * The base of relative paths. As in Redis, this is `dir` if a file or the command line sets it.
+   */
   home = '.';
-  /** Makes the file say what is in force. */
+  /** Writes the running configuration to `file`, for CONFIG REWRITE. */
   rewriter: ((config: Config, defaultUser: string) => void) | undefined;
 
   text(name: string): string {
     const value = this.#values.get(name);
-    if (value === undefined) throw new ConfigError(`no directive is called ${name}`);
+    if (value === undefined) throw new ConfigError(`unknown directive '${name}'`);
     return value;
   }
 
@@ -91,17 +99,16 @@ export class Config {
     this.#values.set(name, value);
   }
 
-  /** Whether the directive was set explicitly. */
   isGiven(name: string): boolean {
     return this.#given.has(name);
   }
 
-  /** Directives that were set and have no effect here. */
+  /** Names of the Redis directives that were set but have no effect in Redynamo. */
   get givenWithoutEffect(): readonly string[] {
     return directivesWithoutEffect.map(({ name }) => name).filter((name) => this.isGiven(name));
   }
 
-  /** All values for CONFIG GET, each under all its names. */
+  /** Returns all name-value pairs for CONFIG GET, including aliases. */
   all(): readonly (readonly [string, string])[] {
     return [...byName]
       .filter(([, row]) => row.startOnly === undefined)
@@ -112,20 +119,23 @@ export class Config {
     this.#listeners.set(name, [...(this.#listeners.get(name) ?? []), listener]);
   }
 
-  /** From now on CONFIG SET asks before it changes this directive. */
+  /** Registers a validator that CONFIG SET runs before changing this directive. */
   guard(name: string, guard: Guard): void {
     this.#guards.set(name, guard);
   }
 
-  /** Start-up: one directive as written. Throws a ConfigError that does not name the place. */
+  /**
+   * Applies one directive at startup. Throws a `ConfigError`, to which the caller adds the file and
+   * line.
+   */
   give(name: string, args: readonly string[]): void {
     const row = directiveOf(name);
     if (row === undefined) throw new ConfigError(`unknown directive '${name}'`);
-    // A shell hands `--quorum "2 1 1"` over as one word.
+    // The shell passes the value of `--quorum "2 1 1"` as a single argument.
     const value = row.parse(args) ?? row.parse(args.flatMap((text) => text && splitAscii(text)));
     if (value === undefined) {
       const reason = expected(row, args);
-      // Lines may hold passwords.
+      // Do not echo values that may contain passwords, including `user` lines.
       const isSecret = row.lines || /(pass|auth|secret)$/.test(row.name);
       const got = isSecret ? '' : `, got '${args.join(' ')}'`;
       throw new ConfigError(`bad value for '${row.name}': ${reason}${got}`);
@@ -133,7 +143,7 @@ export class Config {
     const refusal = this.#unkept(row, value);
     if (refusal !== undefined) {
       throw new ConfigError(
-        `'${[name, ...args.slice(0, 1)].join(' ')}' is not kept here: ${refusal}`,
+        `'${[name, ...args.slice(0, 1)].join(' ')}' is not supported: ${refusal}`,
       );
     }
     this.#values.set(row.name, merged(row, this.text(row.name), value));
@@ -141,7 +151,7 @@ export class Config {
     this.#overridden.delete(row.name);
   }
 
-  /** CONFIG SET: all or nothing, Redis' texts. */
+  /** Implements CONFIG SET. Applies all pairs or none, and uses Redis' error messages. */
   set(pairs: readonly (readonly [string, string])[]): void {
     const next = new Map<string, string>();
     for (const [given, text] of pairs) {
@@ -170,8 +180,8 @@ export class Config {
   }
 
   /**
-   * CONFIG REWRITE; `users`: what the `user` lines are to say, and `defaultUser` if they have to
-   * speak of that one. Throws a RedisError.
+   * Implements CONFIG REWRITE. `users` holds the `user` lines to write. `defaultUser` is the
+   * default user's line, written if an included file must be overridden. Throws a `RedisError`.
    */
   rewrite(users: readonly string[] = [], defaultUser = ''): void {
     if (this.file === '' || this.rewriter === undefined) {
@@ -181,7 +191,10 @@ export class Config {
     this.rewriter(this, defaultUser);
   }
 
-  /** What to do instead, if the value promises what this server does not keep. */
+  /**
+   * Returns advice for the operator if the value enables an unsupported feature, and otherwise
+   * undefined.
+   */
   #unkept(row: Directive & Partial<UnkeptDirective>, value: string): string | undefined {
     return value === row.default ? undefined : row.instead;
   }
@@ -197,7 +210,7 @@ function setFailure(name: string, reason: string): RedisError {
   );
 }
 
-/** One line for each first word, the last that was given. */
+/** Appends a line, removing any earlier line that has the same first word. */
 function withLine(current: string, added: string): string {
   const [name] = added.split(' ', 1);
   const others = current
@@ -207,8 +220,8 @@ function withLine(current: string, added: string): string {
 }
 
 /**
- * `a 1 1 1 b 2 2 2` and `b 3 3 3` give `a 1 1 1 b 3 3 3`: groups by their first word. Nothing takes
- * all of them back.
+ * Combines a directive's current value with a new one. Grouped values are keyed by their first
+ * word: `a 1 1 1 b 2 2 2` plus `b 3 3 3` gives `a 1 1 1 b 3 3 3`. An empty value clears all groups.
  */
 function merged({ group, lines }: Directive, current: string, added: string): string {
   if (lines) return withLine(current, added);

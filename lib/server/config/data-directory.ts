@@ -1,4 +1,6 @@
-/** `dir`: the path by which the storage reaches it, and what another server has left there. */
+/**
+ * Resolves paths in the data directory (`dir`) and detects data files that Redis has left there.
+ */
 import { closeSync, fsyncSync, openSync, readdirSync, readSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { bytesOf, isPlain, textOf } from '../../base/byte-text.ts';
@@ -8,8 +10,9 @@ import { isOwnFile } from '../../redis/rdb/dump-file.ts';
 import type { Config } from './config.ts';
 
 /**
- * The engine takes names in UTF-8 only. A directory with another one is made here and reached by a
- * descriptor, for as long as the process lives; only Linux has such names.
+ * Returns the path at which the storage engine opens `dir`. The engine accepts only UTF-8 paths. A
+ * directory with any other name, which is possible only on Linux, is created here and accessed
+ * through a descriptor that stays open until the process exits.
  */
 export function dataDirectory(config: Config): string {
   const path = resolve(config.text('dir'));
@@ -21,7 +24,10 @@ export function dataDirectory(config: Config): string {
   return `/proc/self/fd/${openSync(bytesOf(path), 'r')}`;
 }
 
-/** The file that a directive names. One in `dir` must not make that readable for all. */
+/**
+ * Resolves the file path that a directive specifies. For a relative path, creates `dir` first with
+ * mode 0700, so that creating the file cannot leave `dir` world-readable.
+ */
 export function fileOf(
   config: Config,
   directive: 'aclfile' | 'logfile' | 'pidfile' | 'unixsocket',
@@ -31,16 +37,16 @@ export function fileOf(
     try {
       makeDirectories(config.home, 0o700);
     } catch {
-      // Opening the file fails too, and says why.
+      // Opening the file will also fail and report the cause.
     }
   }
   return resolve(config.home, name);
 }
 
-/** By these directives Redis names its files. */
+/** The directives that name Redis' data files. */
 const redisFiles = ['dbfilename', 'appenddirname', 'appendfilename'] as const;
 
-/** Names of files in which a Redis has left its data. */
+/** Returns the names of the RDB and AOF files in `dir` that were written by Redis. */
 export function redisDataIn(config: Config): readonly string[] {
   const dir = config.text('dir');
   let names: readonly string[];
@@ -54,7 +60,10 @@ export function redisDataIn(config: Config): readonly string[] {
     .filter((name) => names.includes(name) && !isOwnFile(headOf(`${dir}/${name}`)));
 }
 
-/** Enough of a file to tell which program wrote it; empty where it cannot be read. */
+/**
+ * Reads enough of a file to identify the program that wrote it. Returns an empty buffer if the file
+ * is unreadable.
+ */
 function headOf(path: string): Buffer {
   const head = Buffer.alloc(100);
   try {

@@ -1,4 +1,7 @@
-/** `quorum-db`: R and W by database, where they are not those of `quorum`. */
+/**
+ * Parses and validates `quorum-db`, which overrides the R and W of `quorum` for individual
+ * databases.
+ */
 import { type Config, ConfigError } from './config.ts';
 
 export function databaseQuorums(
@@ -13,7 +16,10 @@ export function databaseQuorums(
   return quorums;
 }
 
-/** Refuses a `quorum-db` that the ring has no room for. */
+/**
+ * Throws a `ConfigError` if `quorum-db` names a nonexistent database, or sets R or W above the
+ * ring's N.
+ */
 export function checkDatabaseQuorums(
   config: Config,
   ring: { readonly n: number; readonly databases: number },

@@ -1,8 +1,8 @@
 /**
- * The directives that mean something here, as data: what each is called, what values it takes, its
- * default, whether CONFIG SET may change it, and what it is for. Another one is another row.
- * `conf/redynamo.conf` and the docs are checked against it. What else a redis.conf may hold stands
- * in `redis-directives.ts`.
+ * The table of supported directives: name, value type, default, whether CONFIG SET may change it,
+ * and a summary. To add a directive, add a row. Tests check `conf/redynamo.conf` and the manual
+ * against this table. Directives that are recognized only for compatibility are in
+ * `redis-directives.ts`.
  */
 import { clusterDirectives } from './cluster-directives.ts';
 import { renaming } from './renaming.ts';
@@ -33,26 +33,30 @@ export const directives: readonly OwnDirective[] = [
     name: 'bind',
     default: '* -::*',
     ...words,
-    summary: 'Addresses to listen on for clients; a leading - tolerates one that is not there.',
+    summary:
+      'Addresses to listen on for clients; an address with a leading - is skipped if ' +
+      'unavailable.',
   },
   {
     name: 'port',
     default: '6379',
     ...integer(0, 65535),
-    summary: 'Port for clients; 0 takes any free one, or none beside tls-port or unixsocket.',
+    summary:
+      'Client port; 0 selects a free port, or disables plain TCP if tls-port or unixsocket ' +
+      'is set.',
   },
   ...tlsDirectives,
   {
     name: 'unixsocket',
     default: '',
     ...word,
-    summary: 'Path of a Unix socket for clients on this machine; empty: none.',
+    summary: 'Path of a Unix socket for local clients; empty disables it.',
   },
   {
     name: 'unixsocketperm',
     default: '0',
     ...permissions,
-    summary: 'Permissions of that socket, such as 770; 0 leaves them to the system.',
+    summary: 'Permissions of the Unix socket, such as 770; 0 uses the umask.',
   },
   {
     name: 'metrics-port',
@@ -65,7 +69,7 @@ export const directives: readonly OwnDirective[] = [
     default: 'yes',
     ...yesNo,
     mutable: true,
-    summary: 'Without requirepass, refuse clients that are not on this machine.',
+    summary: 'Reject remote clients while the default user has no password.',
   },
   {
     name: 'requirepass',
@@ -80,41 +84,44 @@ export const directives: readonly OwnDirective[] = [
     ...userRules,
     lines: true,
     startOnly: true,
-    summary: 'NAME RULE ...: a user, with the rules of ACL SETUSER; one line for each.',
+    summary: 'NAME RULE ...: define a user with ACL SETUSER rules; one line per user.',
   },
   {
     name: 'aclfile',
     default: '',
     ...word,
-    summary: 'File with all users, instead of user lines and requirepass; for ACL LOAD and SAVE.',
+    summary:
+      'File that defines all users, replacing user lines and requirepass; used by ACL LOAD ' +
+      'and SAVE.',
   },
   {
     name: 'acl-pubsub-default',
     default: 'resetchannels',
     ...choice('allchannels', 'resetchannels'),
     mutable: true,
-    summary: 'Whether a new user may use all channels, or none.',
+    summary: 'Whether new users may access all pub/sub channels or none.',
   },
   {
     name: 'acllog-max-len',
     default: '128',
     ...integer(0, Number.MAX_SAFE_INTEGER),
     mutable: true,
-    summary: 'Refusals that ACL LOG keeps.',
+    summary: 'Maximum number of entries in ACL LOG.',
   },
   {
     name: 'maxclients',
     default: '10000',
     ...integer(1, 2 ** 31 - 1),
     mutable: true,
-    summary: 'Clients connected at the same time.',
+    summary: 'Maximum number of connected clients.',
   },
   {
     name: 'timeout',
     default: '0',
     ...integer(0, 2 ** 31 - 1),
     mutable: true,
-    summary: 'Close a client that is idle for so many seconds; 0 never.',
+    summary:
+      'Disconnect a client that has been idle for this many seconds; 0 disables the timeout.',
   },
   {
     name: 'tcp-keepalive',
@@ -122,15 +129,15 @@ export const directives: readonly OwnDirective[] = [
     ...integer(0, 2 ** 31 - 1),
     mutable: true,
     summary:
-      'Seconds of silence after which the system asks whether a client is still there; one that ' +
-      'does not answer within 10 more seconds is closed. 0 never asks.',
+      'Idle seconds before TCP keepalive probes are sent. A client that does not respond ' +
+      'within 10 more seconds is disconnected. 0 disables keepalive.',
   },
   {
     name: 'dir',
     default: './data',
     parse: (list) => word.parse(list) || undefined,
     expects: 'argument must be the path of a directory',
-    summary: 'The data directory; made if it is not there. One process at a time.',
+    summary: 'Data directory, created if missing. Only one process can use it at a time.',
   },
   {
     name: 'dbfilename',
@@ -164,29 +171,34 @@ export const directives: readonly OwnDirective[] = [
     name: 'salvage',
     default: 'no',
     ...yesNo,
-    summary: 'Open a storage with damaged files all the same, with what can be read in them.',
+    summary: 'Start even if storage files are damaged, recovering the data that is still readable.',
   },
   {
     name: 'loglevel',
     default: 'notice',
     ...choice('debug', 'verbose', 'notice', 'warning'),
-    // Newer Redis knows one more; the message is that of 7.0.
+    // Also accept `nothing`, as newer Redis versions do, but keep the error message of Redis 7.0.
     parse: choice('debug', 'verbose', 'notice', 'warning', 'nothing').parse,
     mutable: true,
-    summary: 'How much to log.',
+    summary: 'Minimum severity of log messages.',
   },
-  { name: 'logfile', default: '', ...word, summary: 'File for the log; empty: standard output.' },
+  {
+    name: 'logfile',
+    default: '',
+    ...word,
+    summary: 'Path of the log file; empty means standard output.',
+  },
   {
     name: 'daemonize',
     default: 'no',
     ...yesNo,
-    summary: 'Serve in the background: the command ends once clients are served.',
+    summary: 'Run in the background; the command returns once the server accepts connections.',
   },
   {
     name: 'pidfile',
     default: '',
     ...word,
-    summary: 'File for the process id while the server runs; empty: none.',
+    summary: 'File that holds the process ID while the server runs; empty disables it.',
   },
   {
     name: 'databases',
@@ -202,29 +214,29 @@ export const directives: readonly OwnDirective[] = [
     ...choice('always', 'everysec', 'no'),
     mutable: true,
     summary:
-      'When a write is on the disk: before its answer, within a second, or when the system likes.',
+      'When writes are synced to disk: before the reply, every second, or as the OS decides.',
   },
   {
     name: 'cache-bytes',
     default: '268435456',
     ...size(1024 * 1024, 2 ** 40),
     summary:
-      'Memory for recently used records, the engine included. Collections in use may take half ' +
-      'as much again, and beside them one that needs more than that.',
+      'Memory for cached records, including the storage engine. Collections in use may ' +
+      'take an additional 50%, plus one collection that exceeds that budget.',
   },
   {
     name: 'proto-max-bulk-len',
     default: '536870912',
     ...size(1024 * 1024, 2 ** 31 - 1),
     mutable: true,
-    summary: 'Longest single argument and longest value.',
+    summary: 'Maximum size of a single argument or value.',
   },
   {
     name: 'client-query-buffer-limit',
     default: '1073741824',
     ...size(1024 * 1024, 2 ** 40),
     mutable: true,
-    summary: 'Close a client whose unparsed input grows beyond this.',
+    summary: 'Disconnect a client whose unparsed input exceeds this size.',
   },
   {
     name: 'client-output-buffer-limit',
@@ -233,9 +245,9 @@ export const directives: readonly OwnDirective[] = [
     group: 4,
     mutable: true,
     summary:
-      'Close a client that does not take its replies: class, hard limit, soft limit, ' +
-      'seconds over the soft one. Redis has no limit for normal clients; here it is finite, ' +
-      'and above the longest value.',
+      'Limits on unread replies, above which a client is disconnected: class, hard limit, ' +
+      'soft limit, seconds above the soft limit. Unlike in Redis, normal clients have a ' +
+      'default limit, which is larger than the maximum value size.',
   },
   {
     name: 'busy-reply-threshold',
@@ -243,7 +255,8 @@ export const directives: readonly OwnDirective[] = [
     default: '5000',
     ...integer(0, 2 ** 31 - 1),
     mutable: true,
-    summary: 'Milliseconds after which a script is ended (`0`: never); in a ring 500 at most.',
+    summary:
+      'Script time limit in milliseconds (`0` disables it); capped at 500 in a multi-node ring.',
   },
   {
     name: 'notify-keyspace-events',
@@ -260,8 +273,8 @@ export const directives: readonly OwnDirective[] = [
     ...integer(0, Number.MAX_SAFE_INTEGER),
     mutable: true,
     summary:
-      'Keys that clients with CLIENT TRACKING have read and the node remembers for them; beyond, ' +
-      'they are told to forget some. 0 means no limit.',
+      'Maximum number of keys tracked for CLIENT TRACKING. Above it, the node evicts ' +
+      'tracked keys and sends invalidations. 0 means no limit.',
   },
   {
     name: 'slowlog-log-slower-than',
@@ -270,8 +283,8 @@ export const directives: readonly OwnDirective[] = [
     ...integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
     mutable: true,
     summary:
-      'Microseconds after which a request is in SLOWLOG, the wait for the disk and for other ' +
-      'nodes included; a negative number turns it off.',
+      'SLOWLOG threshold in microseconds, including time spent waiting for the disk and ' +
+      'for other nodes; a negative value disables the log.',
   },
   {
     name: 'slowlog-max-len',
@@ -279,14 +292,14 @@ export const directives: readonly OwnDirective[] = [
     default: '128',
     ...integer(0, Number.MAX_SAFE_INTEGER),
     mutable: true,
-    summary: 'Requests that SLOWLOG keeps.',
+    summary: 'Maximum number of entries in SLOWLOG.',
   },
   {
     name: 'latency-monitor-threshold',
     default: '0',
     ...integer(0, Number.MAX_SAFE_INTEGER),
     mutable: true,
-    summary: 'Milliseconds after which a request is a spike for LATENCY; 0 turns it off.',
+    summary: 'Threshold in milliseconds at which LATENCY records a spike; 0 disables it.',
   },
   {
     name: 'slowlog-entry-max-argc',
@@ -339,7 +352,9 @@ export const directives: readonly OwnDirective[] = [
     name: 'cluster-enabled',
     default: 'no',
     ...yesNo,
-    summary: 'Show the node as a Redis Cluster, so that cluster clients find the first owners.',
+    summary:
+      'Present the ring as a Redis Cluster, so that cluster clients route each key to its ' +
+      'preferred coordinator.',
   },
   {
     name: 'rename-command',
@@ -347,7 +362,7 @@ export const directives: readonly OwnDirective[] = [
     ...renaming,
     group: 2,
     startOnly: true,
-    summary: 'COMMAND NAME: clients call the command by another name; "" disables it.',
+    summary: 'COMMAND NAME: rename a command; the name "" disables it.',
   },
   {
     name: 'enable-debug-command',
@@ -360,13 +375,14 @@ export const directives: readonly OwnDirective[] = [
     name: 'node-name',
     default: '',
     ...word,
-    summary: 'Name of the node in DYN.RING; default: the first 8 digits of its id.',
+    summary: 'Name of this node in DYN.RING; defaults to the first 8 digits of its ID.',
   },
   {
     name: 'cluster-name',
     default: 'redynamo',
     ...word,
-    summary: 'Nodes of different cluster names refuse each other; fixed when the ring is founded.',
+    summary:
+      'Nodes with different cluster names reject each other; fixed when the ring is created.',
   },
   {
     name: 'peer-port',
@@ -379,28 +395,28 @@ export const directives: readonly OwnDirective[] = [
     name: 'peer-bind',
     default: '',
     ...words,
-    summary: 'Addresses to listen on for other nodes; default: as bind.',
+    summary: 'Addresses to listen on for other nodes; defaults to bind.',
   },
   ...clusterDirectives,
   {
     name: 'peer-secret',
     default: '',
     ...word,
-    summary: 'Secret that proves a peer; without one only peers on this machine are taken.',
+    summary: 'Shared secret that authenticates peers; without it, only local peers are accepted.',
   },
   {
     name: 'seeds',
     default: '',
     ...addresses,
     summary:
-      'host:peerport of members of the ring to join; with bootstrap, of all nodes of a new ring; ' +
-      'empty: a ring of its own.',
+      'Addresses (host:peerport) of members of the ring to join, or, with bootstrap, of ' +
+      'all nodes of a new ring. If empty, the node creates a single-node ring.',
   },
   {
     name: 'bootstrap',
     default: 'no',
     ...yesNo,
-    summary: 'Found the ring together with the seeds.',
+    summary: 'Create a new ring from the nodes listed in seeds.',
   },
   {
     name: 'bootstrap-expect',
@@ -414,7 +430,7 @@ export const directives: readonly OwnDirective[] = [
     name: 'replace-node',
     default: '',
     ...word,
-    summary: 'Name of a dead member whose place this empty node takes.',
+    summary: 'Name of a dead member that this empty node replaces.',
   },
   {
     name: 'zone',
@@ -433,36 +449,36 @@ export const directives: readonly OwnDirective[] = [
     name: 'partitions',
     default: '1024',
     ...powerOfTwo,
-    summary: 'Partitions of the ring (Q); fixed when the ring is founded.',
+    summary: 'Number of partitions (Q); fixed when the ring is created.',
   },
   {
     name: 'quorum',
     default: '3 2 2',
     ...quorum,
     summary:
-      'N replicas, R answers to a read, W durable copies of a write; N is fixed when the ring ' +
-      'is founded and capped by the members.',
+      'N R W: replication factor, read quorum and write quorum. N is fixed when the ring ' +
+      'is created and is capped at the number of members.',
   },
   {
     name: 'quorum-db',
     default: '',
     ...databaseQuorum,
     group: 3,
-    summary: 'DB R W: other defaults for one database.',
+    summary: 'DB R W: override the default read and write quorums for one database.',
   },
   {
     name: 'quorum-strict',
     default: 'no',
     ...yesNo,
     mutable: true,
-    summary: 'Yes: only owners count; no: sloppy quorum with hints.',
+    summary: 'Count only owners toward a quorum; no means sloppy quorums with hinted handoff.',
   },
   {
     name: 'request-timeout-ms',
     default: '5000',
     ...integer(10, 60_000),
     mutable: true,
-    summary: 'How long a client waits for its answer while the nodes it needs are there.',
+    summary: 'Maximum time that a request waits for nodes that are considered up.',
   },
   {
     name: 'close-on-uncertain',
@@ -470,29 +486,30 @@ export const directives: readonly OwnDirective[] = [
     ...yesNo,
     mutable: true,
     summary:
-      'Yes: close the connection instead of answering -UNCERTAIN, as if one Redis had died; ' +
-      'many clients then repeat the request.',
+      'Close the connection instead of replying -UNCERTAIN, as if a Redis server had ' +
+      'crashed. Many clients then retry the request.',
   },
   {
     name: 'peer-silence-ms',
     default: '800',
     ...integer(200, 60_000),
     summary:
-      'After so much silence of a node others do its work and keep its writes as hints. Less ' +
-      'means shorter outages, but takes a busy node for down, and then counters may count twice.',
+      'Time without a response after which a peer is considered down, so that other nodes ' +
+      'take over its keys and store hints for it. A lower value shortens outages, but may ' +
+      'mark a busy node as down, which can apply increments twice.',
   },
   {
     name: 'hint-quota-bytes',
     default: '8589934592',
     ...size(0, 2 ** 50),
     mutable: true,
-    summary: 'Room for hints; at the quota no new ones are taken.',
+    summary: 'Maximum disk space for hints; new hints are rejected once it is reached.',
   },
   {
     name: 'sibling-limit',
     default: '100',
     ...integer(1, 10_000),
     mutable: true,
-    summary: 'Concurrent versions of one key; a DYN.PUT beyond is refused.',
+    summary: 'Maximum number of siblings per key; a DYN.PUT that would exceed it is rejected.',
   },
 ];

@@ -1,21 +1,26 @@
 /**
- * What a redis.conf of Redis 2.8 to 8, Valkey or KeyDB may hold beside the directives of this
- * server, so that the file which is there serves. Either a directive has no effect here, or none
- * but on what OBJECT ENCODING answers, how HyperLogLogs are kept and how XTRIM counts with `~`, and
- * any legal value is taken; or it promises something that this server does not keep, and then only
- * the value that promises nothing, its default, is taken.
+ * Directives of Redis 2.8 to 8, Valkey and KeyDB that are recognized so that an existing redis.conf
+ * can be reused.
+ *
+ * Ignored directives accept any valid value and have no effect. Encoding directives accept any
+ * valid value and affect only OBJECT ENCODING, the representation of HyperLogLogs and XTRIM with
+ * `~`. Unsupported directives enable behaviour that Redynamo cannot provide, so they accept only
+ * their default, which disables the feature.
  */
 import { choice, type Directive, integer, type Kind, size, word, words, yesNo } from './values.ts';
 
 export interface UnkeptDirective extends Directive {
-  /** What to do instead of giving it another value than the default. */
+  /** Advice that is shown when the operator sets a value other than the default. */
   readonly instead: string;
 }
 
 const count = integer(-1, Number.MAX_SAFE_INTEGER);
 const bytes = size(0, Number.MAX_SAFE_INTEGER);
 
-/** Rows of one kind: the name, with its older or newer ones behind it, and the default. */
+/**
+ * Defines several directives of the same value type. Each key of `defaults` is a name followed by
+ * its aliases, separated by spaces.
+ */
 function alike(kind: Kind, defaults: Readonly<Record<string, string>>): readonly Directive[] {
   return Object.entries(defaults).map(([names, value]) => {
     const [name = '', ...aliases] = names.split(' ');
@@ -23,7 +28,10 @@ function alike(kind: Kind, defaults: Readonly<Record<string, string>>): readonly
   });
 }
 
-/** Every write is logged, whatever the file says; `appendfsync` is kept. */
+/**
+ * `appendonly` always reads as `yes`, because every write goes to the commit log. `appendfsync`
+ * still applies.
+ */
 const always: Kind = { ...yesNo, parse: (list) => yesNo.parse(list) && 'yes' };
 
 /** These affect OBJECT ENCODING, the form of HyperLogLogs and approximate stream trimming. */
@@ -146,7 +154,7 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'stream-idmp-duration': '100',
     'stream-idmp-maxsize': '100',
     'tls-session-cache-size': '20480',
-    // Of the first version of this server.
+    // Obsolete directive from an early version of Redynamo.
     'tombstone-grace-s': '86400',
     'watchdog-period': '0',
   }),
@@ -220,15 +228,17 @@ const master: Kind = {
   ...words,
   parse: (list) => (list.join(' ').toLowerCase() === 'no one' ? '' : list.join(' ')),
 };
-/** A size, or a part of `maxmemory`; nothing in each unit: `0`, `0mb`, `0%`. */
+/**
+ * A size or a percentage of `maxmemory`. Zero in any unit (`0`, `0mb`, `0%`) is normalized to `0`.
+ */
 const bytesOrShare: Kind = {
   ...word,
   parse: (list) => (/^0+(%|b|[kmg]b?)?$/i.test(list.join(' ')) ? '0' : word.parse(list)),
 };
-/** Its mere presence promises something. */
+/** For directives that enable a feature just by being present, even without arguments. */
 const present: Kind = { ...words, parse: (list) => list.join(' ') || 'yes' };
 
-const allTakeWrites = 'every node of a ring takes writes: join one with seeds HOST:PEERPORT';
+const allTakeWrites = 'every node of a ring accepts writes; join a ring with seeds HOST:PEERPORT';
 const noPeerTls = 'connections between nodes are not encrypted: use a private network';
 const unkept = { mutable: true } as const;
 
@@ -238,7 +248,9 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     default: '0',
     ...unkept,
     ...bytes,
-    instead: 'nothing is evicted, data lies on disk: leave it out, and bound memory by cache-bytes',
+    instead:
+      'data is stored on disk and never evicted; remove this directive and limit memory ' +
+      'with cache-bytes',
   },
   {
     name: 'maxmemory-clients',
@@ -260,7 +272,7 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     name: 'storage-provider',
     default: '',
     ...words,
-    instead: 'data always lies on disk: leave it out',
+    instead: 'data is always stored on disk; remove this directive',
   },
   {
     name: 'min-replicas-to-write',
@@ -268,13 +280,13 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     default: '0',
     ...unkept,
     ...count,
-    instead: 'the W of quorum says how many nodes must hold a write',
+    instead: 'use W in the quorum directive to set how many nodes must store a write',
   },
   {
     name: 'syslog-enabled',
     default: 'no',
     ...yesNo,
-    instead: 'the log goes to standard output, where systemd takes it, or to logfile',
+    instead: 'log to standard output, which systemd captures, or set logfile',
   },
   { name: 'tls-cluster', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
   { name: 'tls-replication', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
@@ -282,7 +294,7 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     name: 'unixsocketgroup',
     default: '',
     ...word,
-    instead: 'the socket belongs to the group of the process: admit others by unixsocketperm',
+    instead: 'the socket uses the group of the process; grant access with unixsocketperm',
   },
   {
     name: 'cluster-databases',
@@ -295,53 +307,56 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     default: 'no',
     ...unkept,
     ...yesNo,
-    instead: 'keys expire as always: leave it out',
+    instead: 'key expiry cannot be suspended; remove this directive',
   },
   {
     name: 'rdma-port',
     default: '0',
     ...unkept,
     ...integer(0, 65_535),
-    instead: 'clients come over TCP: leave it out',
+    instead: 'clients cannot connect over RDMA; remove this directive',
   },
   {
     name: 'rdma-bind',
     default: '',
     ...unkept,
     ...words,
-    instead: 'clients come over TCP: leave it out',
+    instead: 'clients cannot connect over RDMA; remove this directive',
   },
   {
     name: 'bind-source-addr',
     default: '',
     ...unkept,
     ...word,
-    instead: 'the system chooses the address of outgoing connections: leave it out',
+    instead:
+      'the operating system chooses the source address of outgoing connections; remove ' +
+      'this directive',
   },
   {
     name: 'socket-mark-id',
     default: '0',
     ...count,
-    instead: 'sockets are not marked: leave it out',
+    instead: 'sockets cannot be marked; remove this directive',
   },
   {
     name: 'gopher-enabled',
     default: 'no',
     ...yesNo,
-    instead: 'there is no Gopher server: leave it out',
+    instead: 'there is no Gopher server; remove this directive',
   },
   {
     name: 'loadmodule',
     default: '',
     startOnly: true,
     ...present,
-    instead: 'modules cannot be loaded: leave it out if no client needs its commands',
+    instead:
+      'modules cannot be loaded; remove this directive if no client needs the module commands',
   },
   {
     name: 'sentinel',
     default: '',
     startOnly: true,
     ...present,
-    instead: 'no node needs a sentinel: clients go on with any other node of the ring',
+    instead: 'Sentinel is not needed, because clients can reconnect to any other node of the ring',
   },
 ];

@@ -1,4 +1,4 @@
-/** The values of `rename-command`, which must leave each name to one command. */
+/** Parses `rename-command`. The new name must not collide with another command. */
 import { lowerAscii } from '../../base/ascii.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
 import { noName } from '../../commands/settings/renames.ts';
@@ -7,7 +7,10 @@ import type { Kind } from './values.ts';
 
 const names: ReadonlySet<string> = new Set(commandTable.map(({ name }) => name));
 
-/** A command that is not there at all may be renamed too: files disable what Redis has. */
+/**
+ * Unknown commands may be renamed too, because existing files disable Redis commands that are not
+ * implemented here.
+ */
 export const renaming: Kind = {
   parse: (words) => {
     const [from = '', to = ''] = words.map(lowerAscii);
@@ -16,6 +19,6 @@ export const renaming: Kind = {
   },
   expects: ([, to = '']) =>
     names.has(lowerAscii(to))
-      ? `another command is called ${to}`
-      : 'arguments are a command and its new name, "" for none',
+      ? `a command named ${to} already exists`
+      : 'arguments must be a command and its new name, or "" to disable it',
 };

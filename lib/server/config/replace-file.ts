@@ -37,7 +37,10 @@ export function replaceFile(path: string, write: (temporary: string) => void): v
   }
 }
 
-/** Only root can give a file away. If the group cannot be kept, the new group gets no access. */
+/**
+ * Copies the mode and, if possible, the owner, which only root can change. If the group cannot be
+ * preserved, the new group gets no access.
+ */
 function copyPermissions(from: Buffer, to: Buffer): void {
   const { mode, uid, gid } = statSync(from);
   const keepsGroup = tryChown(to, uid, gid) || tryChown(to, -1, gid);

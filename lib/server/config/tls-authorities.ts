@@ -13,7 +13,7 @@ const hashedName = /^[0-9a-f]{8}\.\d+$/;
  */
 export function parseBundle(bundle: Buffer): Buffer[] {
   const [, ...blocks] = `\n${bundle.toString('latin1')}`.split(certificateStart);
-  if (blocks.length === 0) throw new Error('no certificate in PEM');
+  if (blocks.length === 0) throw new Error('no PEM certificate found');
   return blocks.map((block, index) => {
     const pem = Buffer.from(block, 'latin1');
     if (!isCertificate(pem)) throw new Error(`certificate ${index + 1} is damaged`);

@@ -1,7 +1,7 @@
-/** The directives of TLS for clients, which are those of Redis. */
+/** TLS directives for client connections. They are the same as in Redis. */
 import { choice, integer, type Kind, type OwnDirective, word, yesNo } from './values.ts';
 
-/** The oldest first. */
+/** Protocol versions, oldest first. */
 const versions = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'];
 
 const protocols: Kind = {
@@ -12,7 +12,7 @@ const protocols: Kind = {
     );
     return found.length === new Set(wanted).size ? found.join(' ') : undefined;
   },
-  expects: `arguments are some of ${versions.join(', ')}`,
+  expects: `arguments must be one or more of the following: ${versions.join(', ')}`,
 };
 
 const certificateField: Kind = {
@@ -21,34 +21,39 @@ const certificateField: Kind = {
   expects: 'argument(s) must be one of the following: CN, URI, off',
 };
 
-/** What later connections are greeted with. */
+/** Directives that configure the TLS handshake. Changes apply to new connections. */
 export const greetings: readonly (OwnDirective & { readonly mutable: true })[] = [
   {
     name: 'tls-cert-file',
     default: '',
     ...word,
-    summary: 'Certificate of this server, in PEM, with those that lead to its root.',
+    summary: 'Server certificate and its intermediate certificates, in PEM format.',
   },
-  { name: 'tls-key-file', default: '', ...word, summary: 'Private key of that certificate.' },
+  { name: 'tls-key-file', default: '', ...word, summary: 'Private key of the server certificate.' },
   { name: 'tls-key-file-pass', default: '', ...word, summary: 'Password of the private key.' },
   {
     name: 'tls-ca-cert-file',
     default: '',
     ...word,
-    summary: 'Roots that certificates of clients must lead to.',
+    summary: 'File of CA certificates used to verify clients.',
   },
-  { name: 'tls-ca-cert-dir', default: '', ...word, summary: 'The same, as files of a directory.' },
+  {
+    name: 'tls-ca-cert-dir',
+    default: '',
+    ...word,
+    summary: 'Directory of CA certificates used to verify clients.',
+  },
   {
     name: 'tls-auth-clients',
     default: 'yes',
     ...choice('yes', 'no', 'optional'),
-    summary: 'Whether clients must show a certificate.',
+    summary: 'Whether clients must present a certificate.',
   },
   {
     name: 'tls-protocols',
     default: '',
     ...protocols,
-    summary: 'Versions of TLS to take; empty: 1.2 and 1.3.',
+    summary: 'Accepted TLS versions; empty means 1.2 and 1.3.',
   },
   { name: 'tls-ciphers', default: '', ...word, summary: 'Ciphers for TLS 1.2 and older.' },
   { name: 'tls-ciphersuites', default: '', ...word, summary: 'Ciphers for TLS 1.3.' },
@@ -56,13 +61,13 @@ export const greetings: readonly (OwnDirective & { readonly mutable: true })[] =
     name: 'tls-prefer-server-ciphers',
     default: 'no',
     ...yesNo,
-    summary: 'Choose the cipher by the order here instead of the order of the client.',
+    summary: 'Use the cipher preference of the server instead of the client.',
   },
   {
     name: 'tls-dh-params-file',
     default: '',
     ...word,
-    summary: 'Parameters for ciphers with DHE; empty: well-known ones.',
+    summary: 'Diffie-Hellman parameters for DHE ciphers; empty selects well-known parameters.',
   },
   {
     name: 'tls-session-caching',
@@ -83,7 +88,7 @@ export const tlsDirectives: readonly OwnDirective[] = [
     name: 'tls-port',
     default: '0',
     ...integer(0, 65_535),
-    summary: 'Port for clients with TLS; 0 means none. With `port 0` there is no other one.',
+    summary: 'TLS port for clients; 0 disables TLS. Set `port 0` to disable plain TCP.',
   },
   ...greetings,
   {

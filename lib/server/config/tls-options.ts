@@ -1,4 +1,4 @@
-/** What the directives of TLS ask of a listener for clients. */
+/** Builds and validates the options of the client TLS listener from the `tls-*` directives. */
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -9,7 +9,10 @@ import { type Config, ConfigError } from './config.ts';
 import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
 import { greetings } from './tls-directives.ts';
 
-/** Calls back when CONFIG SET has changed what later connections are greeted with. */
+/**
+ * Makes CONFIG SET validate changes to the TLS handshake directives, and calls `onChange` after
+ * each change.
+ */
 export function followTls(config: Config, changed: () => void): void {
   for (const { name } of greetings) {
     config.guard(name, (text) => {
@@ -24,7 +27,9 @@ export function followTls(config: Config, changed: () => void): void {
   }
 }
 
-/** Throws a ConfigError. */
+/**
+ * Reads the certificate, key and CA files. Throws a `ConfigError` if they are missing or invalid.
+ */
 export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
   const text = (name: string): string => config.text(name);
   const at = (path: string): string => resolve(config.home, path);
@@ -34,7 +39,7 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
   };
   const needed = (name: string): Buffer => {
     const bytes = read(name);
-    if (bytes === undefined) throw new ConfigError(`tls-port needs ${name}`);
+    if (bytes === undefined) throw new ConfigError(`tls-port requires ${name}`);
     return bytes;
   };
   const isAsked = text('tls-auth-clients') !== 'no';
@@ -46,8 +51,8 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
   const roots = (): Buffer[] => [...bundled, ...(directory?.certificates ?? [])];
   if (isAsked && bundle === undefined && directory === undefined) {
     throw new ConfigError(
-      'tls-port needs tls-ca-cert-file or tls-ca-cert-dir, or tls-auth-clients no: ' +
-        'clients must show a certificate',
+      'tls-port requires tls-ca-cert-file or tls-ca-cert-dir to verify client ' +
+        'certificates; set one of them, or set tls-auth-clients no',
     );
   }
   const accepted = text('tls-protocols').split(' ') as SecureVersion[];
@@ -82,11 +87,12 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
 }
 
 /**
- * OpenSSL's own messages name no file, and it takes an RSA certificate with the key of another
- * kind: such a server would refuse every client.
+ * Loads the private key and checks that it matches the certificate. OpenSSL's errors do not name
+ * the file, and it accepts an RSA certificate with a key of another type, after which every
+ * handshake fails.
  */
 function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject {
-  if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no certificate in PEM');
+  if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no PEM certificate found');
   let privateKey: KeyObject;
   try {
     privateKey = createPrivateKey({ key, passphrase: bytesOf(passphrase) });
@@ -94,11 +100,13 @@ function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject
     throw new ConfigError(
       key.includes('ENCRYPTED')
         ? `tls-key-file: ${passphrase && 'another '}tls-key-file-pass is needed to read it`
-        : 'tls-key-file: no private key in PEM',
+        : 'tls-key-file: no PEM private key found',
     );
   }
   if (new X509Certificate(cert).checkPrivateKey(privateKey)) return privateKey;
-  throw new ConfigError('tls-key-file: not the key of the first in tls-cert-file');
+  throw new ConfigError(
+    'tls-key-file: the key does not match the first certificate in tls-cert-file',
+  );
 }
 
 function secureOptions(accepted: readonly SecureVersion[], allowsResumption: boolean): number {
@@ -111,7 +119,10 @@ function secureOptions(accepted: readonly SecureVersion[], allowsResumption: boo
   return flags;
 }
 
-/** Node has one list for all versions. */
+/**
+ * Combines the TLS 1.3 suites and the older ciphers, because Node.js takes a single list for all
+ * versions.
+ */
 function ciphersOf(suites: string, older: string): string {
   const usual = DEFAULT_CIPHERS.split(':');
   const isSuite = (name: string): boolean => name.startsWith('TLS_');

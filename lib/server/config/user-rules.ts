@@ -1,4 +1,7 @@
-/** The `user` lines of a configuration: checked as they are read, and kept without passwords. */
+/**
+ * Parses `user` directives. Rules are validated when they are read, and passwords are stored only
+ * as hashes.
+ */
 import { createHash } from 'node:crypto';
 import { bytesOf } from '../../base/byte-text.ts';
 import { catalogue } from '../../commands/dispatch/catalogue.ts';
@@ -12,21 +15,24 @@ const terms: RuleTerms = { catalogue, sha256, allChannels: false };
 
 const latin1 = (word: string): string => bytesOf(word).toString('latin1');
 
-/** What is wrong with the line. It does not show passwords. */
+/** Returns an error message if the line is invalid. The message never contains a password. */
 function faultOf(line: readonly string[]): string | undefined {
   const [name = '', ...words] = line.map(latin1);
   if (line.length === 0 || hasSpaces(name)) return 'a user needs a name without spaces';
   const { rules, open } = joinSelectors(words);
-  if (open !== undefined) return `a parenthesis of user ${name} is not closed`;
+  if (open !== undefined) return `unmatched parenthesis in the rules of user ${name}`;
   let fault: string | undefined;
   applyRules(newRights(terms), rules, terms, (refused, reason) => {
     const shown = /^[-+]/.test(refused) ? ` '${refused}'` : '';
-    fault ??= `a rule${shown} of user ${name} is wrong: ${reason}`;
+    fault ??= `invalid rule${shown} for user ${name}: ${reason}`;
   });
   return fault;
 }
 
-/** `>a b` is a word with a space: its hash has none. */
+/**
+ * Converts a `>password` or `<password` rule to its hashed form. Unlike a password, a hash cannot
+ * contain spaces.
+ */
 function withoutPassword(word: string): string {
   const sign = { '>': '#', '<': '!' }[word[0] ?? ''];
   return sign === undefined ? word : sign + sha256(latin1(word.slice(1)));

@@ -1,4 +1,4 @@
-/** The file that `aclfile` names, for all users of this node. */
+/** Reads and writes the ACL file (`aclfile`), which defines all users of this node. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { bytesOf } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -8,12 +8,17 @@ import { type Config, ConfigError } from './config.ts';
 import { fileOf } from './data-directory.ts';
 import { replaceFile } from './replace-file.ts';
 
-/** Undefined: the configuration has the users. Throws a ConfigError if both have. */
+/**
+ * Returns undefined if `aclfile` is not set. Throws a `ConfigError` if the configuration has both
+ * `aclfile` and `user` lines.
+ */
 export function usersFile(config: Config): UsersFile | undefined {
   const name = config.text('aclfile');
   if (name === '') return undefined;
   if (config.text('user') !== '') {
-    throw new ConfigError('users stand in the aclfile or in user lines, not in both');
+    throw new ConfigError(
+      'aclfile and user directives cannot be combined; define all users in one place',
+    );
   }
   const path = fileOf(config, 'aclfile');
   return {

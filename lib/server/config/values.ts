@@ -1,15 +1,15 @@
 /**
- * The kinds of values of directives: how the words of a line are read, and the error if they are
- * wrong. Texts are Redis' where it has them.
+ * Value types for directives. Each type has a parser for the arguments and an error message for
+ * invalid input. Messages match Redis where it has an equivalent.
  */
 import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
 import { usualEventClasses } from '../../commands/notifications/notifier.ts';
 
 export interface Kind {
-  /** Canonical text of a legal value, else undefined. */
+  /** Returns the canonical form of the value, or undefined if it is invalid. */
   readonly parse: (words: readonly string[]) => string | undefined;
-  /** For error messages: describes a legal value, or says what is wrong with these words. */
+  /** The error message for an invalid value, or a function that derives it from the arguments. */
   readonly expects: string | ((words: readonly string[]) => string);
 }
 
@@ -101,7 +101,7 @@ function decimalsIn(items: readonly string[]): readonly number[] {
   return texts.map((text) => (/^[\d.e+-]+$/i.test(text) ? Number(text) : Number.NaN));
 }
 
-/** Permissions of a file, in octal digits. */
+/** File permissions in octal. */
 export const permissions: Kind = {
   parse: one((text) => (/^0*[0-7]{1,3}$/.test(text) ? text : undefined)),
   expects: 'argument must be three octal digits',
@@ -109,7 +109,7 @@ export const permissions: Kind = {
 
 export const words: Kind = {
   parse: (list) => list.join(' '),
-  expects: 'arguments are words',
+  expects: 'arguments must be a list of words',
 };
 
 export const addresses: Kind = {
@@ -119,17 +119,17 @@ export const addresses: Kind = {
       .split(/[,\s]+/)
       .filter((item) => item !== '')
       .join(','),
-  expects: 'arguments are host:port, separated by commas',
+  expects: 'arguments must be host:port addresses, separated by commas',
 };
 
-/** `3 2 2`: N, R, W with R and W within 1..N. */
+/** N, R and W, such as `3 2 2`. R and W must be between 1 and N. */
 export const quorum: Kind = {
   parse: (items) => {
     const [n = 0, r = 0, w = 0] = items.map((item) => parseInteger(item) ?? 0);
     const legal = items.length === 3 && n <= 15 && r >= 1 && w >= 1 && r <= n && w <= n;
     return legal ? `${n} ${r} ${w}` : undefined;
   },
-  expects: 'arguments are N R W with R and W between 1 and N, N at most 15',
+  expects: 'arguments must be N R W, with R and W between 1 and N, and N at most 15',
 };
 
 export const databaseQuorum: Kind = {
@@ -139,7 +139,7 @@ export const databaseQuorum: Kind = {
     const [db = -1, r = 0, w = 0] = numbers;
     return numbers.length === 3 && db >= 0 && r >= 1 && w >= 1 ? `${db} ${r} ${w}` : undefined;
   },
-  expects: 'arguments are DB R W',
+  expects: 'arguments must be DB R W',
 };
 
 export const powerOfTwo: Kind = {
@@ -151,7 +151,8 @@ export const powerOfTwo: Kind = {
 };
 
 /**
- * `normal 1gb 64mb 60`, and more of them: class, hard limit, soft limit, seconds over the soft one.
+ * One or more groups of client class, hard limit, soft limit and seconds allowed above the soft
+ * limit, such as `normal 1gb 64mb 60`.
  */
 export const outputLimit: Kind = {
   parse: (items) => {
@@ -161,7 +162,7 @@ export const outputLimit: Kind = {
   expects: (items) => outputLimitFault(items) ?? '',
 };
 
-/** Says what is wrong, in Redis' words. */
+/** Returns Redis' error message if the limits are invalid, and otherwise undefined. */
 function outputLimitFault(items: readonly string[]): string | undefined {
   if (items.length === 0 || items.length % 4 !== 0) {
     return 'Wrong number of arguments in buffer limit configuration.';
@@ -179,7 +180,7 @@ function outputLimitFault(items: readonly string[]): string | undefined {
   return undefined;
 }
 
-/** In the order in which Redis shows them. */
+/** Keyspace event classes, in the order in which Redis prints them. */
 const eventLetters = `${usualEventClasses}nKEm`;
 
 export const eventClasses: Kind = {
@@ -205,15 +206,18 @@ function clientClass(name: string): string | undefined {
 
 export interface Directive extends Kind {
   readonly name: string;
-  /** Other names that Redis and Valkey have, or had, for the same. */
+  /** Alternative or former names of the directive in Redis and Valkey. */
   readonly aliases?: readonly string[];
   readonly default: string;
   readonly mutable?: true;
-  /** Lines add up, one for each first word. */
+  /** The directive is cumulative: one line is stored for each distinct first argument. */
   readonly lines?: true;
-  /** Lines add up: so many words belong together, and replace those with the same first word. */
+  /**
+   * The directive is cumulative, in groups of this many arguments. A group replaces an earlier
+   * group with the same first argument.
+   */
   readonly group?: number;
-  /** For files and the command line: CONFIG does not know it. */
+  /** Valid only in files and on the command line, and hidden from CONFIG GET and CONFIG SET. */
   readonly startOnly?: true;
 }
 

@@ -1,6 +1,7 @@
 /**
- * `daemonize yes`: another process serves, without a terminal, and this one ends as soon as clients
- * are served, or with the reason why they are not. So the next line of a script finds a server.
+ * Implements `daemonize yes`. The server runs in a detached child process. The parent exits once
+ * the child accepts connections, or reports why it failed, so the next command in a script can rely
+ * on a running server.
  */
 
 import { rmSync, writeFileSync } from 'node:fs';
@@ -12,11 +13,13 @@ import { spawnWithArguments } from './arguments.ts';
 
 type News = { readonly fault?: string };
 
-/** Set for the process that serves, which has a channel to tell how its start went. */
+/**
+ * Environment variable that marks the daemon process, which reports its startup result over IPC.
+ */
 const marker = 'REDYNAMO_IN_BACKGROUND';
 const isInBackground = process.env[marker] !== undefined;
 
-/** Whether the process that serves is still to be started. */
+/** True if `daemonize` is set and this process is not the daemon itself. */
 export function belongsInBackground(config: Config): boolean {
   return config.flag('daemonize') && !isInBackground;
 }
@@ -34,14 +37,14 @@ export function serveInBackground(args: readonly string[], complain: (text: stri
   child.on('exit', (code) => process.exit(code ?? 1));
 }
 
-/** Tells the process that waits, if there is one. */
+/** Sends the startup result to the waiting parent process, if there is one. */
 export function report(news: News): void {
   if (!isInBackground || !process.connected) return;
   process.send?.(news);
   if (news.fault === undefined) process.disconnect();
 }
 
-/** `pidfile`, for as long as the process lives. That it cannot be written stops nothing. */
+/** Writes `pidfile` and removes it on exit. A failure is logged but does not prevent startup. */
 export function writePidFile(config: Config, log: Log): void {
   if (config.text('pidfile') === '') return;
   const name = fileOf(config, 'pidfile');
@@ -49,6 +52,6 @@ export function writePidFile(config: Config, log: Log): void {
     writeFileSync(bytesOf(name), `${process.pid}\n`);
     process.on('exit', () => rmSync(bytesOf(name), { force: true }));
   } catch (error) {
-    log.warning('the pidfile cannot be written', { reason: String(error) });
+    log.warning('failed to write the pidfile', { reason: String(error) });
   }
 }

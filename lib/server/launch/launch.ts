@@ -1,7 +1,7 @@
 /**
- * From a configuration to a node that serves: opens the real ports (disk, sockets, clock), starts
- * the node between them and lets clients in. The program (`main.ts`) and the library (`index.ts`)
- * both begin here, so nothing in it touches what belongs to the process.
+ * Starts a server from a configuration: sets up the real disk, network and clock, creates the node
+ * and accepts clients. Both the executable (`main.ts`) and the embedding API (`index.ts`) use this
+ * module, so it must not change process-wide state.
  */
 import { RedisError } from '../../base/errors.ts';
 import type { Log, System } from '../../base/runtime/ports.ts';
@@ -28,30 +28,35 @@ import { Monitoring } from './monitoring.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
 import { fitCache, fitMaxclients } from './system-limits.ts';
 
-/** The build puts it in, so that the package works inside the bundle of an application too. */
+/**
+ * Injected at build time, so that the version is also available when an application bundles this
+ * package.
+ */
 declare const packageVersion: string | undefined;
 export const version = typeof packageVersion === 'string' ? packageVersion : 'not built';
 
-/** What is decided by the surroundings: a program exits, a library must not. */
+/**
+ * Events that the caller must handle: the executable exits, whereas an embedded server must not.
+ */
 export interface Ends {
-  /** A client asked for SHUTDOWN. */
+  /** Called when a client sends SHUTDOWN. */
   shutdown(): void;
-  /** The node stopped to begin anew in another ring, and could not. */
+  /** Called when the node stopped in order to join another ring and then failed to restart. */
   failed(error: unknown): void;
 }
 
 export interface LaunchedNode {
-  /** For clients. */
+  /** The port for client connections. */
   readonly port: number;
-  /** For other nodes. */
+  /** The port for connections from other nodes. */
   readonly peerPort: number;
-  /** Cleanly. Idempotent. */
+  /** Shuts the node down gracefully. Idempotent. */
   stop(): Promise<void>;
 }
 
 /**
- * Settles once clients are served: a node that looks for its ring waits for that. `healthSocket` is
- * the path of a Unix socket on which to answer health checks.
+ * Starts a node and resolves once it serves clients, which may require waiting until it has found
+ * its ring. `healthSocket` is the path of a Unix socket for health checks.
  */
 export async function launch(
   config: Config,
@@ -103,7 +108,7 @@ export async function launch(
     peerPort = transport.port;
     return started;
   };
-  /** The first one, or another one on what the last one leaves. */
+  /** Stops the current node, if any, and starts a new one on the same data directory. */
   const switchToNextNode = async (): Promise<void> => {
     monitoring.setNode(undefined);
     releaseClients(clients);
@@ -120,7 +125,8 @@ export async function launch(
   };
   try {
     await monitoring.listen(healthSocket);
-    // The ring hears the port from the start. No client can know it yet.
+    // With `port 0`, listen first, because the node announces its port to the ring at startup. No
+    // client can know the port yet.
     if (ways.port === 0) await server.listen();
     await switchToNextNode();
     if (ways.port !== 0) await server.listen();
@@ -138,13 +144,15 @@ export async function launch(
   };
 }
 
-/** Throws a ConfigError. */
+/** Loads the ACL users. Throws a `ConfigError` if their definitions are invalid. */
 function usersOf(config: Config, { hashes, log }: System): Users {
   const file = usersFile(config);
   try {
     const users = new Users(config, { hashes, log }, catalogue, file);
     if (config.text('requirepass') !== '' && users.default.isOpen) {
-      log.warning('requirepass has no effect: the users say that default needs no password');
+      log.warning(
+        'requirepass has no effect because the ACL rules set nopass for the default user',
+      );
     }
     return users;
   } catch (error) {
@@ -153,7 +161,10 @@ function usersOf(config: Config, { hashes, log }: System): Users {
   }
 }
 
-/** Where clients come in. As in Redis, `port 0` beside another way means that one alone. */
+/**
+ * Returns the client listeners to open. As in Redis, `port 0` disables plain TCP if a TLS port or
+ * Unix socket is configured.
+ */
 function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
   const port = config.number('port');
   const tlsPort = config.number('tls-port');
@@ -182,13 +193,21 @@ function storageAt(directory: string, system: System, salvages = false): Buffere
   return new BufferedStorage(new LevelStorage(directory, system, { salvages }), system);
 }
 
-/** What an operator may not have meant. */
+/**
+ * Logs likely configuration mistakes: ignored directives, and Redis data files that will not be
+ * loaded.
+ */
 function logOddities(config: Config, log: Log): void {
   const directives = config.givenWithoutEffect;
-  if (directives.length > 0) log.notice('directives without effect here', { directives });
+  if (directives.length > 0)
+    log.notice('ignoring directives that have no effect in Redynamo', { directives });
   const files = redisDataIn(config);
   if (files.length === 0) return;
-  log.warning('dir holds data of a Redis, which is not loaded: run DYN.LOAD to import it', {
-    files,
-  });
+  log.warning(
+    'dir contains Redis data files, which are not loaded automatically; run DYN.LOAD to ' +
+      'import them',
+    {
+      files,
+    },
+  );
 }

@@ -1,4 +1,4 @@
-/** The log of a node as the directives want it: JSON lines, by `loglevel`, in `logfile`. */
+/** The server log: JSON lines, filtered by `loglevel` and written to `logfile`. */
 import { type Logger, pino } from 'pino';
 import { LogFile } from '../../base/runtime/log-file.ts';
 import type { Log, LogLevel } from '../../base/runtime/ports.ts';
@@ -7,25 +7,31 @@ import { type Config, ConfigError } from '../config/config.ts';
 import { fileOf } from '../config/data-directory.ts';
 
 export interface NodeLog extends Log {
-  /** Why lines have to wait; undefined: they are written. */
+  /** The error that currently prevents writing to the log, if any. */
   readonly fault: Error | undefined;
   close(): void;
 }
 
 /**
- * Names that mean a descriptor: where that is a socket, as under systemd, no path can be opened.
- * By being asked Node sees to it that a full pipe refuses a line, instead of stopping the process
- * until its reader goes on.
+ * Paths that are written through an existing descriptor, because they cannot be opened when the
+ * descriptor is a socket, as under systemd. Accessing the stream also makes Node.js set a pipe to
+ * non-blocking mode, so a full pipe fails the write instead of stalling the process.
  */
 const descriptors = new Map<string, () => number>([
   ['/dev/stdout', () => process.stdout.fd],
   ['/dev/stderr', () => process.stderr.fd],
 ]);
 
-/** What is wrong with the path itself. Anything else may pass, and the node serves meanwhile. */
+/**
+ * Error codes which mean that the `logfile` path is misconfigured. Other errors may be transient
+ * and do not prevent startup.
+ */
 const mistakes = new Set(['EACCES', 'EPERM', 'EISDIR', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP']);
 
-/** `otherwise`: the file where there is no `logfile`; empty: none. Throws a ConfigError. */
+/**
+ * Opens `logfile`, or `defaultPath` if it is not set. Logging is disabled if both are empty. Throws
+ * a `ConfigError` for an invalid path.
+ */
 export function openLog(config: Config, otherwise: '/dev/stdout' | ''): NodeLog {
   const name = config.text('logfile') || otherwise;
   if (name === '') return { ...silentLog, fault: undefined, close: nothing };
@@ -68,7 +74,10 @@ function nothing(): void {}
 
 const silentLog: Log = { debug: nothing, verbose: nothing, notice: nothing, warning: nothing };
 
-/** `debug` and `verbose` say all, because they are on only when asked for. */
+/**
+ * Rate-limits repeated notices and warnings. `debug` and `verbose` are not limited, because they
+ * are enabled only on request.
+ */
 function boundedLog(logger: Logger<LogLevel, true>): Log {
   const repetitions = new Repetitions();
   const at =
@@ -79,7 +88,7 @@ function boundedLog(logger: Logger<LogLevel, true>): Log {
     const write = at(level);
     return (message: string, fields?: object): void => {
       for (const { text, lines } of repetitions.turn(performance.now())) {
-        logger.warning({ line: text, lines }, 'more lines of one kind were held back');
+        logger.warning({ line: text, lines }, 'suppressed repeated log messages');
       }
       if (repetitions.admit(message)) write(message, fields);
     };

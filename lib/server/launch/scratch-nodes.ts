@@ -142,7 +142,10 @@ export class ScratchNodes implements AofSupport {
   }
 }
 
-/** Messages such as "ring founded" would read as if they came from the real node. */
+/**
+ * Demotes and prefixes the temporary node's messages, which would otherwise appear to come from the
+ * real node.
+ */
 function scratchLog(log: Log): Log {
   const verbose = (message: string, fields?: object): void =>
     log.verbose(`AOF replay: ${message}`, fields);

@@ -1,15 +1,15 @@
 /**
- * What the program does for each signal that operators, terminals, service managers and rotation
- * scripts send. Those that are missing here keep the answer of the system or of Node: PIPE, WINCH,
- * CHLD and XFSZ do nothing, TSTP suspends until CONT, KILL and ABRT end the process.
+ * Handles the signals sent by operators, terminals, service managers and log rotation scripts.
+ * Other signals keep the default behaviour of the OS or Node.js: PIPE, WINCH, CHLD and XFSZ are
+ * ignored, TSTP suspends the process until CONT, and KILL and ABRT terminate it.
  */
 import { close as closeDebugger, url as debuggerUrl } from 'node:inspector';
 import { isatty } from 'node:tty';
 
 export interface Answers {
-  /** Cleanly. */
+  /** Shuts down gracefully. */
   stop(signal: NodeJS.Signals): void;
-  /** Writes a line, which opens the log file anew if it was renamed. */
+  /** Logs the signal. Writing a line also reopens the log file if it has been rotated. */
   log(signal: NodeJS.Signals): void;
   ignore(): void;
 }
@@ -18,25 +18,27 @@ const kinds: { readonly [signal in NodeJS.Signals]?: keyof Answers } = {
   SIGTERM: 'stop',
   SIGINT: 'stop',
   SIGQUIT: 'stop',
-  // From container managers and power supplies; a timer of the caller; the soft limit of CPU time.
+  // PWR comes from container managers or on power failure, ALRM from a timer set by the caller, and
+  // XCPU from the soft CPU time limit.
   SIGPWR: 'stop',
   SIGALRM: 'stop',
   SIGXCPU: 'stop',
-  // Also when the terminal is closed, as in Redis.
+  // As in Redis, closing the terminal does not stop the server.
   SIGHUP: 'log',
-  // Else Node opens its debugger.
+  // Without a handler, Node.js would start its inspector.
   SIGUSR1: 'log',
   SIGUSR2: 'log',
   SIGTTIN: 'ignore',
   SIGTTOU: 'ignore',
 };
 
-/** Until there is something to stop. */
+/** The active handlers. Until the server installs its own, a stop signal exits immediately. */
 let current: Answers = { stop: () => process.exit(0), log: () => {}, ignore: () => {} };
 
 export function awaitSignals(): void {
   for (const [signal, kind] of Object.entries(kinds) as [NodeJS.Signals, keyof Answers][]) {
-    // A write to a terminal that stops background jobs would be repeated for ever.
+    // With a TTOU handler, a background write to a terminal in `tostop` mode would be retried
+    // forever.
     if (signal === 'SIGTTOU' && (isatty(1) || isatty(2))) continue;
     process.on(signal, () => current[kind](signal));
   }
@@ -44,8 +46,8 @@ export function awaitSignals(): void {
 
 export function answerSignals(answers: Answers): void {
   current = answers;
-  // Node opens it for a USR1 that comes before its answer is there, and other users of the machine
-  // could run code in it.
+  // Node.js starts its inspector if USR1 arrives before our handler is installed. Close it, because
+  // other local users could run code through it.
   const options = `${process.execArgv} ${process.env['NODE_OPTIONS']}`;
   if (debuggerUrl() !== undefined && !options.includes('--inspect')) closeDebugger();
 }

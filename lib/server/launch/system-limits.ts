@@ -1,35 +1,45 @@
 /**
- * What the system gives less of than the configuration asks for. `maxclients` is fitted to the
- * limit of open files, as in Redis: a client too many is told so, while the engine, the log and the
- * other nodes always find a descriptor. Node itself raises that limit as far as the system allows.
- * `cache-bytes` is fitted to the memory: in a small container the system would kill the process
- * once the cache has filled.
+ * Lowers settings that exceed the system's resources.
+ *
+ * As in Redis, `maxclients` is capped by the open file limit, so that excess clients get an error
+ * while the storage engine, the log and peer connections always have descriptors. Node.js itself
+ * raises that limit as far as the system allows. `cache-bytes` is capped by the available memory;
+ * otherwise a process in a small container would be killed once its cache filled up.
  */
 
 import type { Log } from '../../base/runtime/ports.ts';
 import type { Config } from '../config/config.ts';
 
-/** For Node, the engine and its compactions, and links to some fifty other nodes. */
+/**
+ * Descriptors reserved for Node.js, the storage engine and its compactions, and connections to
+ * about fifty peers.
+ */
 const ownFiles = 128;
 
-/** For Node and the engine, and the requests in hand. */
+/** Memory reserved for Node.js, the storage engine and in-flight requests. */
 const ownMemoryBytes = 192 * 1024 * 1024;
 
-/** Memory for each byte of `cache-bytes`: records, collections, their loads and their garbage. */
+/**
+ * Bytes of memory needed per byte of `cache-bytes`, allowing for records, collections, collection
+ * loading and uncollected garbage.
+ */
 const memoryPerCacheByte = 2;
 
-/** How many clients fit. Half of a limit that is very low is left to them. */
+/**
+ * Returns the number of clients that the open file limit allows. Clients get half of a very low
+ * limit.
+ */
 function clientsWithin(openFilesMax: number): number {
   return Math.max(1, openFilesMax - Math.min(ownFiles, Math.ceil(openFilesMax / 2)));
 }
 
-/** From here on CONFIG SET refuses more than fits, too. */
+/** Caps `maxclients` to fit the open file limit and makes CONFIG SET reject higher values. */
 export function fitMaxclients(config: Config, openFilesMax: number, log: Log): void {
   const most = clientsWithin(openFilesMax);
   const wanted = config.number('maxclients');
   if (wanted > most) {
     config.set([['maxclients', String(most)]]);
-    log.warning('maxclients is reduced to fit the limit of open files (ulimit -n)', {
+    log.warning('maxclients was reduced to fit the open file limit (ulimit -n)', {
       maxclients: most,
       wanted,
       openFilesMax,
@@ -41,14 +51,16 @@ export function fitMaxclients(config: Config, openFilesMax: number, log: Log): v
   );
 }
 
-/** A quarter of a memory that is very small is left to the cache. */
+/**
+ * Caps `cache-bytes` to fit the available memory. The cap is never below a quarter of that memory.
+ */
 export function fitCache(config: Config, memoryMaxBytes: number, log: Log): void {
   const fitting = (memoryMaxBytes - ownMemoryBytes) / memoryPerCacheByte;
   const most = Math.floor(Math.max(fitting, memoryMaxBytes / 4));
   const wanted = config.number('cache-bytes');
   if (wanted <= most) return;
   config.give('cache-bytes', [String(most)]);
-  log.warning('cache-bytes is reduced to fit the memory of this machine or container', {
+  log.warning('cache-bytes was reduced to fit the memory of this machine or container', {
     cacheBytes: most,
     wanted,
     memoryMaxBytes,

@@ -1,12 +1,12 @@
 /**
- * One line of a node's log, as pino writes it for machines, turned into one that people read:
+ * Formats a node's JSON log lines for human readers:
  *
  *   12:34:56.789 notice  n1  ready to accept connections port=7001 version=0.1.0
  *
- * A line that is no JSON (Node's own warnings, a stack) is shown as it is.
+ * Lines that are not JSON, such as Node.js warnings and stack traces, are printed unchanged.
  */
 const levelWidth = 'verbose'.length;
-/** Said by the prefix, or in front. */
+/** Fields that the start of the line already covers, and that are not printed as name=value. */
 const placed: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'msg']);
 
 export function readableLine(node: string, line: string): string {
@@ -34,13 +34,13 @@ function text(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 
-/** Words as they are; whatever could be taken for several fields, in quotes. */
+/** Formats a field value, quoting anything that could be mistaken for several fields. */
 function shown(value: unknown): string {
   if (typeof value === 'string' && /^[^\s"=]+$/.test(value)) return value;
   return JSON.stringify(value) ?? 'undefined';
 }
 
-/** Puts lines together from chunks that break anywhere. */
+/** Reassembles lines from chunks with arbitrary boundaries. */
 export class LineSplitter {
   readonly #onLine: (line: string) => void;
   #rest = '';
@@ -55,7 +55,7 @@ export class LineSplitter {
     for (const line of lines) this.#onLine(line);
   }
 
-  /** The last line had no end. */
+  /** Emits the last line if it has no trailing newline. */
   finish(): void {
     if (this.#rest !== '') this.#onLine(this.#rest);
     this.#rest = '';

@@ -1,9 +1,8 @@
 #!/usr/bin/env node
 /**
- * `npm run cluster -- 3`: a ring of several nodes on this machine, each a process of its own, to
- * try things on. It starts them, merges their logs, says when the ring is ready, and stops them
- * together. A node that dies by itself is reported and the others go on: that is what the ring is
- * for. Nothing here knows how a ring is founded; the nodes do that among themselves.
+ * `npm run cluster -- 3` runs a local ring for experiments, with one process per node. It starts
+ * the nodes, merges their logs, reports when the ring is ready and stops all nodes together. If a
+ * node dies, it is reported and the others keep running. The nodes bootstrap the ring themselves.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -58,17 +57,17 @@ class Cluster {
 
   #onEnd(node: NodeProcess, how: number | string): void {
     const { name } = node.plan;
-    // A node that had not yet installed its handler is ended by the signal itself.
+    // A node that has not installed its signal handlers yet is terminated by SIGTERM directly.
     const isClean = this.#isStopping && (how === 0 || how === 'SIGTERM');
-    if (!isClean) say(`${name} ended (${how}), pid ${node.pid}`);
+    if (!isClean) say(`${name} exited (${how}), pid ${node.pid}`);
     if (!isClean && this.#isStopping) this.#exitCode = 1;
     if (!this.#isReady && !this.#isStopping) {
       this.#exitCode = 1;
-      say(`the ring cannot be complete without ${name}: stopping the others`);
+      say(`the ring cannot start without ${name}; stopping the other nodes`);
       this.stop();
     }
     if (this.#nodes.some(({ hasEnded }) => !hasEnded)) return;
-    if (!this.#isStopping) say('no node is left');
+    if (!this.#isStopping) say('all nodes have exited');
     process.exit(this.#isStopping ? this.#exitCode : 1);
   }
 }
@@ -79,10 +78,11 @@ function readyText({ nodes, seeds, dir }: ClusterPlan, started: readonly NodePro
     return `  ${name.padEnd(4)}${pid}redis-cli -p ${port}   peers ${host}:${peerPort}`;
   });
   return [
-    `ready: ring of ${nodes.length}, each node takes commands and sees all up, data in ${dir}`,
+    `ready: ring of ${nodes.length}, all nodes are up and accept commands, data in ${dir}`,
     ...rows,
     `  seeds ${seeds}`,
-    '  any node takes any key; Ctrl-C stops all, kill -9 of a pid shows the others going on',
+    '  any node serves any key; press Ctrl-C to stop the ring, or kill -9 a pid to test ' +
+      'a node failure',
   ].join('\n');
 }
 
@@ -96,7 +96,7 @@ function fail(error: unknown): never {
   process.exit(1);
 }
 
-/** Names of the nodes that have a directory already. */
+/** Returns the names of the nodes that already have a data directory. */
 function nodesIn(dir: string): string[] {
   return existsSync(dir) ? readdirSync(dir).filter((name) => /^n\d+$/.test(name)) : [];
 }
@@ -121,7 +121,7 @@ async function run(): Promise<void> {
     },
     ignore: () => {},
   });
-  // The log is no longer read, or this process fails: the nodes still stop cleanly.
+  // Stop the nodes gracefully even if standard output is closed or this process fails.
   process.stdout.on('error', () => cluster.stop());
   process.on('exit', () => cluster.stop());
   cluster.start();

@@ -1,15 +1,15 @@
-/** One node of the local ring: a child process, its log line by line, and its end. */
+/** Runs one node of the local ring as a child process and reports its log lines and its exit. */
 import type { ChildProcess } from 'node:child_process';
 import { spawnWithArguments } from '../launch/arguments.ts';
 import { LineSplitter } from './log-line.ts';
 import type { NodePlan } from './plan.ts';
 
-/** A node stops within 9 s by itself. */
+/** Grace period before SIGKILL. A node limits its own shutdown to 9 s. */
 const stopTimeoutMs = 10_000;
 
 export interface NodeProcessEvents {
   onLine(node: NodeProcess, line: string): void;
-  /** `how`: its exit code or the signal that ended it. Comes once, after all lines. */
+  /** Called once, after the last log line. `status` is the exit code or the terminating signal. */
   onEnd(node: NodeProcess, how: number | string): void;
 }
 
@@ -47,7 +47,7 @@ export class NodeProcess {
     return this.#ended;
   }
 
-  /** Cleanly; a node that is paused goes on in order to stop. Idempotent. */
+  /** Stops the node gracefully, resuming it if it is suspended. Idempotent. */
   stop(): void {
     if (this.#ended || this.#killer !== undefined) return;
     this.#killer = setTimeout(() => this.#child.kill('SIGKILL'), stopTimeoutMs);

@@ -1,8 +1,8 @@
 /**
- * From the arguments of `npm run cluster` to the command lines of its nodes, without touching the
- * world. What the cluster gives each node (name, ports, directory, seeds) may not be given to it;
- * every other directive goes to all nodes alike, checked here so that a mistake is one line and not
- * one a node.
+ * Turns the arguments of `npm run cluster` into a command line for each node, without any I/O.
+ * Per-node settings (name, ports, directory, seeds) are assigned here and cannot be overridden. All
+ * other directives are passed to every node, and are validated here so that a mistake is reported
+ * once instead of once per node.
  */
 import { splitAscii } from '../../base/ascii.ts';
 import { parseCommandLine } from '../config/command-line.ts';
@@ -12,18 +12,18 @@ export interface NodePlan {
   readonly name: string;
   readonly port: number;
   readonly peerPort: number;
-  /** Its data directory, below the one of the cluster. */
+  /** The node's data directory, inside the cluster directory. */
   readonly dir: string;
-  /** The whole command line of redynamo. */
+  /** The complete command-line arguments for the node. */
   readonly args: readonly string[];
 }
 
 export interface ClusterPlan {
   readonly dir: string;
   readonly nodes: readonly NodePlan[];
-  /** host:peerport of all, as `seeds` takes them. */
+  /** The value of `seeds`: the host:peerport of every node. */
   readonly seeds: string;
-  /** The password for asking the nodes whether they are ready; empty: none. */
+  /** The password used for readiness probes, or empty if there is none. */
   readonly password: string;
 }
 
@@ -31,10 +31,13 @@ export const host = '127.0.0.1';
 
 const firstPortDefault = 7001;
 const peerPortOffset = 10_000;
-/** The most nodes on one machine. */
+/** Maximum number of nodes in a local ring. */
 const nodesMax = 50;
 
-/** Given by the cluster to each node, or of no use in one: logs are merged from standard output. */
+/**
+ * Directives that the user may not pass, because the launcher either sets them or cannot support
+ * them. For example, it reads the logs from standard output.
+ */
 const own: ReadonlySet<string> = new Set([
   'announce-host',
   'announce-port',
@@ -59,7 +62,7 @@ A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001..
 ./data/n1.. Any other directive of redynamo goes to every node. Ctrl-C stops all.
 `;
 
-/** undefined: the usage is asked for. Throws a ConfigError. */
+/** Returns undefined if `--help` was passed. Throws a `ConfigError` for invalid arguments. */
 export function planCluster(args: readonly string[]): ClusterPlan | undefined {
   const line = parseCommandLine(args);
   if (line.help) return undefined;
@@ -108,13 +111,17 @@ function plan(
 }
 
 function nodesCount(text: string | undefined): number {
-  if (text === undefined) throw new ConfigError('how many nodes? npm run cluster -- 3');
+  if (text === undefined)
+    throw new ConfigError('missing number of nodes; for example: npm run cluster -- 3');
   const count = /^\d{1,3}$/.test(text) ? Number(text) : 0;
   if (count >= 1 && count <= nodesMax) return count;
   throw new ConfigError(`the number of nodes must be between 1 and ${nodesMax}, got '${text}'`);
 }
 
-/** The words of a directive that takes them; `"2 1 1"` in quotes may stand for three. */
+/**
+ * Validates a directive and returns its arguments. A quoted value such as `"2 1 1"` is split into
+ * words if it is not valid as a whole.
+ */
 function accepted(settings: Config, directive: string, values: readonly string[]): string[] {
   const words = values.flatMap(splitAscii);
   const ways = words.length === values.length ? [values] : [values, words];
@@ -131,8 +138,8 @@ function accepted(settings: Config, directive: string, values: readonly string[]
 }
 
 /**
- * Says why the cluster cannot start on these directories: a member would be left out. New nodes
- * join. `present` are the names of all nodes that the directory of the cluster holds.
+ * Returns an error message if the plan omits an existing member. Additional nodes are allowed and
+ * join the ring. `present` lists the nodes that have data in the cluster directory.
  */
 export function faultOfDirectories(
   { dir, nodes }: ClusterPlan,

@@ -1,6 +1,6 @@
 /**
- * Asks a node, as a client would, how many members it sees up: it answers commands once its ring is
- * there. Whatever goes wrong means: not yet.
+ * Readiness probes for the local ring. A probe connects as a client and asks how many members are
+ * up; a node replies only once it has joined its ring. Any failure counts as not ready yet.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -22,7 +22,10 @@ export async function isFree(port: number): Promise<boolean> {
   }
 }
 
-/** Whether the node on this port has itself heard `count` members: gossip may know them before. */
+/**
+ * True if the node on this port has direct contact with `count` members. Gossip is not used,
+ * because it may report members earlier.
+ */
 export function seesAllUp(port: number, password: string, count: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: answerTimeoutMs });
@@ -38,7 +41,7 @@ export function seesAllUp(port: number, password: string, count: number): Promis
     });
     socket.on('data', (chunk: string) => {
       answer += chunk;
-      // A node serves once its ring is there, whatever it tells the default user.
+      // An ACL error also counts as ready, because a node replies only once it has joined its ring.
       const isSilent = /^-NO(?:AUTH|PERM) /m.test(answer);
       if (isSilent || answer.includes(`\nmembers_up:${count}\r\n`)) settle(true);
     });

@@ -9,12 +9,12 @@ import { isLoopback } from '../clients/admission.ts';
 import { type HttpResponse, type Monitored, respond } from './routes.ts';
 
 export interface HttpListener {
-  /** 0 for a Unix socket. */
+  /** The bound TCP port, or 0 for a Unix socket. */
   readonly port: number;
   close(): Promise<void>;
 }
 
-/** Rejects with a ListenError. */
+/** Serves the monitoring routes on every `bind` address. Rejects with a `ListenError`. */
 export async function serveOnPort(
   binds: readonly string[],
   port: number,

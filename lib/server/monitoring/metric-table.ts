@@ -24,7 +24,7 @@ export interface MetricGroup {
 
 const identityFields = ['node_id', 'node_name', 'cluster_name', 'zone'];
 
-/** A record, so that the compiler reports a missing state. */
+/** Typed as a `Record`, so that the compiler reports a missing state. */
 const storageStates: Record<StoreState, true> = {
   ok: true,
   checking: true,
@@ -32,7 +32,10 @@ const storageStates: Record<StoreState, true> = {
   fenced: true,
 };
 
-/** Scripts can return any text as an error, and `/metrics` is readable without a password. */
+/**
+ * Error prefixes that are safe to use as labels. Scripts can return any text as an error, and
+ * `/metrics` is readable without a password.
+ */
 const plainErrorCode = /^[\w-]{1,64}:?$/;
 
 export const metricGroups: readonly MetricGroup[] = [
@@ -332,7 +335,7 @@ export const metricGroups: readonly MetricGroup[] = [
         'Time since all other owners were last known to match this node.',
         'sync_oldest_clean_age_seconds',
       ),
-      gauge('trees_rebuilding', 'Partitions whose hash trees are being rebuilt.'),
+      gauge('trees_rebuilding', 'Partitions whose Merkle trees are being rebuilt.'),
     ],
   },
   {

@@ -8,7 +8,7 @@ export const metricPrefix = 'redynamo_';
 export type Series = readonly [value: number | Durations, ...labelValues: string[]];
 
 export interface Metric {
-  /** Without `metricPrefix`. */
+  /** The metric name, without `metricPrefix`. */
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly help: string;

@@ -7,7 +7,7 @@ import { exposition } from './exposition.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export interface Monitored {
-  /** Undefined if the node is ready for clients. */
+  /** Returns why the node is not ready for clients, or undefined if it is ready. */
   notReadyReason(): string | undefined;
   /** True if protected mode refuses clients from other machines. */
   isProtected(): boolean;

@@ -23,7 +23,7 @@ export interface Snapshot {
   readonly eventLoopBusyMs: number;
   readonly heapUsedBytes: number;
   readonly heapLimitBytes: number;
-  /** Undefined without TLS. */
+  /** Expiry time of the server certificate, or undefined without TLS. */
   readonly certificateExpiresAtMs: number | undefined;
   /** Undefined unless the phase is `running`. */
   readonly node: NodeSnapshot | undefined;

@@ -1,4 +1,7 @@
-/** Puts the commands on top of the other parts: what they need of them (commands/core/ports.ts). */
+/**
+ * Creates the command dispatcher and wires the node's components to the interfaces that commands
+ * use (commands/core/ports.ts).
+ */
 
 import type { LongWaits } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -35,7 +38,10 @@ import { dynamoFields, persistenceFields } from './dynamo-info.ts';
 import type { Losses } from './losses.ts';
 import type { Readiness } from './readiness.ts';
 
-/** Keys that are made to agree with their elements at a time: a split may leave thousands. */
+/**
+ * Maximum number of keys that are reconciled with their elements concurrently. A network partition
+ * can leave thousands inconsistent.
+ */
 const revivalsMax = 32;
 
 type InfoSources = Parameters<typeof dynamoFields>[0] & Parameters<typeof persistenceFields>[0];
@@ -58,7 +64,7 @@ type Components = InfoSources & {
   readonly readiness: Readiness;
 };
 
-/** What the process that hosts the node provides to commands. */
+/** Services that the hosting process provides to commands. */
 interface Host extends ConnectionsPort, Omit<ServerPort, 'runId' | 'timeUs'> {
   readonly aof?: AofSupport;
   readonly storage: Pick<Storage, 'files'>;
@@ -67,7 +73,10 @@ interface Host extends ConnectionsPort, Omit<ServerPort, 'runId' | 'timeUs'> {
   restart(): Promise<void>;
 }
 
-/** Also tells which keys expire: every owner finds out, the first one that is up tells. */
+/**
+ * Creates the dispatcher and connects it to the sweeper. Every owner detects that a key has
+ * expired, but only its coordinator publishes the keyspace event.
+ */
 export function dispatcherOf(components: Components, ports: Host, saves: Saves): Dispatcher {
   const { coordination, replica, sweeper } = components;
   const { coordinator } = coordination.operations;
@@ -87,7 +96,8 @@ export function dispatcherOf(components: Components, ports: Host, saves: Saves):
     const { units } = coordination.operations;
     const head = placeOfStorageKey(storageKey);
     const again = (): void => replica.drafts.lookAgain(head);
-    // No client has asked to end the key, so no acknowledged element may be overlooked.
+    // Reconciliation may delete the key although no client asked for that, so it must read enough
+    // replicas to see every acknowledged element.
     const { n, r, w } = coordinator.quorum(db);
     const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;
     const revive = async (): Promise<void> => units.run({ keys: [{ db, key }], r: asked }, unit);

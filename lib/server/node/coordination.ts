@@ -1,6 +1,6 @@
 /**
- * What it takes to speak for N members: which are there, what each owns, what goes where, and what
- * moves when that changes.
+ * Assembles, starts and stops the node's distributed components: membership, partition ownership,
+ * request routing, data movement and anti-entropy.
  */
 import type { Later } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -67,7 +67,10 @@ interface CoordinationDeps {
   readonly pubsub: PubSub;
 }
 
-/** Part of the 9 s that a clean stop may take. */
+/**
+ * Maximum time that shutdown waits for hints and pop acknowledgements to be delivered. It counts
+ * toward the 9 s shutdown limit.
+ */
 const giveAwayMsMax = 1000;
 const lookMs = 10;
 const leavePeriodMs = 500;
@@ -162,17 +165,20 @@ export class Coordination {
     topology.onChange(() => this.#follow());
   }
 
-  /** Whether operations may take the time of a network. */
+  /** True in a multi-node ring, where operations may need network round trips. */
   get severalMembers(): boolean {
     return !this.operations.isAlone;
   }
 
-  /** See `Succession`; a node that is alone is overtaken by no other. */
+  /**
+   * True if the process has stalled since `sinceMs`; see `Succession`. Always false on a single
+   * node, where no other coordinator can take over.
+   */
   stoodStillSince(sinceMs: number): boolean {
     return this.severalMembers && this.#parts.succession.stoodStillSince(sinceMs);
   }
 
-  /** See `Succession`. */
+  /** Sends a heartbeat during long synchronous work. See `Succession`. */
   goesOn(): void {
     if (this.severalMembers) this.#parts.succession.goesOn();
   }
@@ -181,13 +187,13 @@ export class Coordination {
     return this.#parts.holdBack;
   }
 
-  /** See `ClusterPort.wayChanges`. */
+  /** A counter that increases whenever routing may have changed. See `ClusterPort.wayChanges`. */
   get wayChanges(): number {
     const { ring, succession, terms } = this.#parts;
     return ring.changes + succession.changes + terms.changes;
   }
 
-  /** This node against its peers, ms. */
+  /** The offset of this node's clock from those of its peers. */
   get clockOffsetMs(): number {
     return this.#needed.ringClock.offsetMs;
   }
@@ -201,12 +207,12 @@ export class Coordination {
     return this.#parts.fullDisks;
   }
 
-  /** What the members can do together, and which of them can be reached. */
+  /** The members' shared capabilities and their reachability. */
   get members(): Pick<RingView, 'active' | 'allCan' | 'requireAll' | 'outdated' | 'takesWrites'> {
     return this.#parts.ring;
   }
 
-  /** Whether this node and each member that is up can ask each other. */
+  /** True if this node has two-way connectivity with every member that is up. */
   get isFound(): boolean {
     const { ring, membership } = this.#parts;
     return ring.others.every(
@@ -214,20 +220,21 @@ export class Coordination {
     );
   }
 
-  /** As DYN.RING shows it. */
+  /** Returns the ring status that DYN.RING reports. */
   ring(): Ring {
     return ringStatus(this.#parts.ring, this.#needed.topology, this.membership.gossip);
   }
 
-  /** What this node holds of a slot of database 0, for cluster clients. */
+  /** Counts the keys of database 0 that this node stores in a slot, for cluster clients. */
   keysInSlot(slot: number): Later<number> {
     const { slotCounts, scanner } = this.#needed;
     return slotCounts === undefined ? 0 : keysInSlot(slotCounts, scanner, slot);
   }
 
   /**
-   * 0: none since the last flush. In a ring of several, dead keys are remembered for longer than
-   * any client watches them.
+   * Returns the last timestamp of a key whose tombstone was purged, so that WATCH can detect the
+   * change, or 0 if there is none since the last flush. Always 0 in a multi-node ring, where
+   * tombstones outlive any WATCH.
    */
   lastLife(db: number, key: Buffer): Stamp {
     const { replica, locator } = this.#parts;
@@ -237,8 +244,8 @@ export class Coordination {
   }
 
   /**
-   * Settles once another member remembers the process that left a marker of a clean stop; a node
-   * that is alone vouches for itself.
+   * Resolves once a peer confirms that it remembers the process that wrote the clean-shutdown
+   * marker. A single node needs no confirmation.
    */
   vouchFor(bootNonce: number): Later<void> {
     if (!this.severalMembers) return undefined;
@@ -246,21 +253,21 @@ export class Coordination {
     return this.membership.nonces.remembers(bootNonce, others);
   }
 
-  /** The size of the newest row of a key at this node; undefined: it is not in memory. */
+  /** Returns the size of the key's latest local row, or undefined if the row is not in memory. */
   storedBytes(db: number, key: Buffer): number | undefined {
     const { replica, locator } = this.#parts;
     return replica.rows.find(locator.locate(db, key))?.length;
   }
 
-  /** Reads ahead what this node holds of the keys that clients ask for next. */
+  /** Prefetches the local records of the keys in upcoming pipelined requests. */
   prefetch(keys: readonly Buffer[]): void {
     const { replica, locator } = this.#parts;
     replica.prefetch(locator.hashAhead(keys));
   }
 
   /**
-   * Serves peers; settles once those that are there are known to be, and their time, or after a
-   * moment. `serve` runs the batches that they send.
+   * Starts serving peers. Resolves once their liveness and the ring time are known, or after a
+   * short timeout. `serve` executes the command batches that peers forward.
    */
   async start(serve: (batch: Buffer) => Later<Buffer>, known: KnownScripts): Promise<void> {
     const { lastMessages, succession, system } = this.#parts;
@@ -305,7 +312,8 @@ export class Coordination {
     for (const timer of this.#timers) timer.cancel();
     if (this.#mayGo()) await this.membership.left();
     this.membership.stop();
-    // What is under way to a silent peer ends with the links, not with its deadline.
+    // Closing the transport fails requests to unresponsive peers immediately, so shutdown need not
+    // wait for their timeouts.
     const ended = Promise.all([this.#movement.stop(), this.healing.stop()]);
     await transport.stop();
     await ended;
@@ -328,7 +336,7 @@ export class Coordination {
     });
   }
 
-  /** The layouts, or how far a member is with them, have changed. */
+  /** Called when the layouts change, or when a member makes progress in a layout change. */
   #follow(): void {
     if (this.operations.isAlone && !this.#needed.topology.isAlone) this.#keepTrees();
     this.operations.follow();
@@ -336,7 +344,10 @@ export class Coordination {
     this.#pubsubPeers.forgetRemoved();
   }
 
-  /** What was written while no member could ask for it is read for them once. */
+  /**
+   * Enables the Merkle trees, which a single node does not maintain, and scans the existing records
+   * to build them.
+   */
   #keepTrees(): void {
     const { trees, store } = this.#needed;
     if (!trees.keep()) return;
@@ -345,8 +356,8 @@ export class Coordination {
   }
 
   /**
-   * Whether this node is in no layout any more and keeps no hint. The new owners have filled
-   * themselves by then, so what it still holds are spare copies.
+   * True if this node is no longer in any layout and holds no hints. The new owners have
+   * bootstrapped by then, so its remaining records are redundant.
    */
   #mayGo(): boolean {
     return this.#isOut() && this.#needed.hints.pending === 0;
@@ -358,8 +369,9 @@ export class Coordination {
   }
 
   /**
-   * A node that leaves gives its hints away before it stops: else the members wait for it. Any node
-   * tells an owner that has just started what its clients have got: else that is put back.
+   * Briefly delays shutdown for two kinds of delivery. A leaving node hands off its hints, or the
+   * other members would keep waiting for it. Every node sends its pop acknowledgements to owners
+   * that have just restarted, or they would requeue the elements.
    */
   async #givenAway(): Promise<void> {
     const { system, hints } = this.#needed;
@@ -370,21 +382,26 @@ export class Coordination {
     }
   }
 
-  /** Hands the spare copies over too, unless the members have forgotten this node. */
+  /**
+   * Announces that this node has left, once its redundant records have also been handed off or the
+   * other members have already dropped it.
+   */
   #leaveWhenDone(): void {
     const isDone = !this.#movement.isPending || this.membership.isForgotten;
     if (this.#mayGo() && isDone) void this.membership.left();
   }
 
   /**
-   * A member that is only busy may decide in this node's stead, so it is waited for as long as any
-   * other member would.
+   * Waits until all members are up and the ring time is known, or until `peer-silence-ms` has
+   * passed. The full failure-detection timeout is needed because a member that is merely busy may
+   * still be coordinating this node's keys.
    */
   #firstVerdicts(): Promise<void> {
     const { ring, system } = this.#parts;
     const silenceMs = silenceMsOf(this.#needed);
     const endAtMs = system.clock.monotonicMs() + silenceMs;
-    // Where this process is slow its links are ready late, and the clock says little before that.
+    // A slow process connects late, so elapsed time alone proves little. Until a peer responds,
+    // also require a minimum number of polls.
     let looksLeft = silenceMs / lookMs;
     return new Promise((settle) => {
       const look = (): void => {

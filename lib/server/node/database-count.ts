@@ -83,7 +83,10 @@ export class DatabaseCount {
     return this.#node.topology.identity.databases;
   }
 
-  /** Does nothing unless `count` is higher. It is logged ahead of any write to a new database. */
+  /**
+   * Raises the database count if `count` is higher. The new count reaches the commit log before any
+   * write to a new database.
+   */
   raiseTo(count: number): void {
     if (count <= this.current) return;
     const { replica, store, system, topology } = this.#node;
@@ -142,8 +145,10 @@ export class DatabaseCount {
   }
 }
 
-/** With `cluster-enabled yes` there is only database 0, whatever the disk holds.
- * Says how many keys no client can reach, if there are any, once they are counted. */
+/**
+ * Logs a warning if `cluster-enabled yes`, which exposes only database 0, makes stored keys
+ * unreachable. The check runs after the startup scan has counted the keys.
+ */
 export function warnOfHiddenKeys(config: Config, databases: number, store: Store, log: Log): void {
   if (!config.flag('cluster-enabled')) return;
   const warn = (): void => {
@@ -154,8 +159,8 @@ export function warnOfHiddenKeys(config: Config, databases: number, store: Store
     }
     if (Object.keys(keys).length === 0) return;
     log.warning(
-      'with cluster-enabled yes clients reach only database 0: to move these keys there, ' +
-        'start with cluster-enabled no',
+      'keys outside database 0 are unreachable with cluster-enabled yes; start with ' +
+        'cluster-enabled no and move them to database 0',
       { keys },
     );
   };

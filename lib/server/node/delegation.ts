@@ -1,4 +1,7 @@
-/** Commands that run at the node that owns their keys: sent there in a batch, and run here. */
+/**
+ * Forwards batches of commands to the coordinator of their keys, and executes the batches that
+ * other nodes forward.
+ */
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -28,7 +31,10 @@ interface Needed extends Pick<RingParts, 'sentUnits'> {
   readonly underWay: UnderWay;
 }
 
-/** Commands of one batch wait for each other where they touch one key. */
+/**
+ * A batch is allowed this many request timeouts, because its commands run sequentially if they
+ * share a key.
+ */
 const roundsOfBatch = 4;
 
 export class Delegation {
@@ -46,12 +52,15 @@ export class Delegation {
       .then(undefined, (error: unknown) => {
         if (!(error instanceof PeerError)) throw error;
         if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
-        throw new Unanswered(error, 'the coordinator of these keys');
+        throw new Unanswered(error, 'no reply from the coordinator of these keys');
       });
     return this.#begun().watchSent(answer);
   }
 
-  /** One that does not run the batch any more may go by a newer layout: its keys have moved. */
+  /**
+   * Passes on a peer's rejection. A peer that is no longer the coordinator may have a newer layout,
+   * which is fetched first so that a retry is routed correctly.
+   */
   #refused(peer: PeerId, refusal: RedisError): Later<Buffer> {
     const { ring, catchUp } = this.#parts;
     const member = ring.numberOf(peer);
@@ -62,7 +71,10 @@ export class Delegation {
     return answer;
   }
 
-  /** Runs batches of peers from now on. `refuse` throws if a peer may not send any. */
+  /**
+   * Starts executing batches forwarded by peers. `checkPeer` throws if the sender's requests must
+   * be rejected.
+   */
   serve(run: (batch: Buffer) => Later<Buffer>, refuse: (from: PeerId) => void): void {
     const { transport, succession, system } = this.#parts;
     transport.handle(peerKinds.delegate, (message) => {
@@ -76,12 +88,15 @@ export class Delegation {
     });
   }
 
-  /** How long the sender of a batch waits for its answer. */
+  /** Returns how long the sender of a batch waits for the reply. */
   #awaitedMs(): number {
     return this.#parts.settings().timeoutMs * roundsOfBatch;
   }
 
-  /** What counts a batch that was begun. Without units of work it goes by its sender's routes. */
+  /**
+   * Returns the tracker for in-flight batches. If a member lacks support for transactions, a batch
+   * depends on its sender's routing and is tracked as an ordinary write.
+   */
   #begun(): UnderWay {
     const { ring, sentUnits, underWay } = this.#parts;
     return ring.allCan('units') ? sentUnits : underWay;

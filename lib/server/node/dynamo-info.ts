@@ -1,4 +1,6 @@
-/** The sections of INFO that speak of the floors below the commands: `dynamo` and `persistence`. */
+/**
+ * Builds the `dynamo` and `persistence` sections of INFO from the state of storage and replication.
+ */
 
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -136,7 +138,10 @@ function stateOf({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): S
   return store.state === 'ok' && losses.earlier > 0 ? 'degraded' : store.state;
 }
 
-/** What Redis' dashboards ask of AOF and RDB, answered by the group commit. */
+/**
+ * Returns the AOF and RDB fields that Redis dashboards expect. The AOF fields describe the commit
+ * log.
+ */
 export function persistenceFields(
   { config, store, losses }: Pick<DynamoInfoDeps, 'config' | 'store' | 'losses'>,
   saves: Saves,

@@ -1,7 +1,7 @@
 /**
- * Keeps the copies of this node correct also if no client reads them. `antientropy/` compares them
- * with those of other owners and forgets what all owners agree is dead; the coordinator repairs
- * single records.
+ * Assembles the background tasks that keep replicas consistent even if no client reads them.
+ * `antientropy/` compares records with the other owners and purges tombstones once all owners
+ * agree; the coordinator repairs individual records.
  */
 
 import { RedisError } from '../../base/errors.ts';
@@ -32,15 +32,15 @@ import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 export interface HealingOptions {
   readonly trees: HashTrees;
   readonly dead: DeadElements;
-  /** Throws a RedisError if nothing of that node is to be taken. */
+  /** Throws a `RedisError` if requests from this peer must be rejected. */
   refuse(peer: PeerId): void;
   /** See `ScheduleOptions`. */
   mayBeOld(): boolean;
-  /** One layout is active, and all members that are up use it. */
+  /** True if no layout change is in progress and all live members use the same layout. */
   isAtRest(): boolean;
-  /** All that may hold or send something: the members, and nodes that are leaving. */
+  /** Returns every node that may hold or send records: the members and any leaving nodes. */
   holders(): readonly PeerId[];
-  /** Whether this node has held no record of other owners since that moment. */
+  /** True if, since `atMs`, this node has held no records of partitions that it does not own. */
   isQuietSince(atMs: number): boolean;
 }
 
@@ -104,14 +104,14 @@ export class Healing {
     await Promise.all([this.#schedule.stop(), this.#reaper.stop(), this.#scrub.stop()]);
   }
 
-  /** Called when a member answers again. */
+  /** Called when a member becomes reachable again. */
   peerBack(member: number): void {
     this.#schedule.peerBack(this.#ring.idOf(member));
   }
 
   /**
-   * The records that each of these owners has on its disk, in this state or a newer one. All
-   * records have the same owners.
+   * Returns the subset of `records` that every owner has on disk, in the same or a newer version.
+   * All records must have the same owners.
    */
   heldByAll(
     owners: readonly number[],
@@ -121,7 +121,7 @@ export class Healing {
     return heldByAll(this.#owners, this.#reaperService, ids, records);
   }
 
-  /** How many dead records were forgotten since the start. */
+  /** Number of tombstones purged since startup. */
   get reaped(): number {
     return this.#reaperService.reaped;
   }
@@ -130,7 +130,7 @@ export class Healing {
     return this.#schedule.oldestCleanAgeMs;
   }
 
-  /** The number of owned partitions whose hash trees are not complete yet. */
+  /** Number of owned partitions whose Merkle trees are still being rebuilt. */
   get treesRebuilding(): number {
     const { reading, self } = this.#ring;
     return this.#trees.isRebuilding ? partitionsOwned(reading, this.#ring.idOf(self)).length : 0;
@@ -164,7 +164,10 @@ function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): Reap
   };
 }
 
-/** Cached until another layout is read from. */
+/**
+ * Computes the partitions that this node shares with each peer. Results are cached until the read
+ * layout changes.
+ */
 class SharedPartitions implements SyncRing {
   readonly #ring: RingView;
   readonly #shared = new Map<PeerId, readonly number[]>();

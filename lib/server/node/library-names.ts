@@ -1,9 +1,9 @@
 /**
- * The names of the function libraries that this node has heard of, kept over restarts so that the
- * first call need not search all keys for them. They are only a hint: where the row is missing,
- * damaged or behind, that search finds the rest (commands/script-cache/function-cache.ts).
+ * Persists the names of known function libraries, so that the first call after a restart need not
+ * scan all keys. The list is only an optimization: if it is missing, corrupt or stale, the scan
+ * finds the remaining libraries (commands/script-cache/function-cache.ts).
  *
- *   row `libraries` = u8 version 1 | the names in latin1, with spaces between
+ *   row `libraries` = u8 version 1 | space-separated names in latin1
  */
 import { StoreError } from '../../base/errors.ts';
 import { nothing } from '../../base/later.ts';
@@ -35,7 +35,7 @@ async function readText(store: Store): Promise<string> {
     return text?.startsWith(version) === true ? text : version;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    // Unlike any text, so that the row is written anew.
+    // An empty string differs from every valid row, which forces the next save to rewrite it.
     return '';
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What a node alone has lost on its disk. No other node repairs it, so every later start tells of
- * it too, until the operator takes note with CONFIG RESETSTAT or the node is no longer alone.
+ * Persists the number of records that a single-node ring has lost from its disk. No replica can
+ * restore them, so the loss is reported on every startup until the operator acknowledges it with
+ * CONFIG RESETSTAT or the ring gains another member.
  *
  *   row `losses` = u8 version 1 | records u48
  */
@@ -30,7 +31,7 @@ export class Losses {
       row[0] === version ? row.readUIntBE(1, 6) : undefined,
     );
     const isKnown = found !== undefined;
-    // A damaged row still tells that one record at least was lost.
+    // Even a corrupt row proves that at least one record was lost.
     const losses = new Losses(store, system, found === damaged ? 1 : (found ?? 0));
     if (isKnown && !isAlone()) losses.forget();
     else if (isKnown) losses.#tell();
@@ -40,7 +41,7 @@ export class Losses {
     return losses;
   }
 
-  /** Records that earlier processes have missed. */
+  /** Number of records found missing in earlier runs. */
   get earlier(): number {
     return this.#earlier;
   }
@@ -52,7 +53,8 @@ export class Losses {
 
   #tell(): void {
     this.#system.log.warning(
-      'records were lost at an earlier start: restore a backup, or accept it (CONFIG RESETSTAT)',
+      'an earlier startup detected lost records; restore a backup, or acknowledge the loss ' +
+        'with CONFIG RESETSTAT',
       { records: this.#earlier },
     );
   }
@@ -66,7 +68,9 @@ export class Losses {
     this.#write(sealMeta(rowName, bytes, this.#system.hashes.crc32));
   }
 
-  /** If it fails, the damage is still there, or this was not the last start to tell of it. */
+  /**
+   * Write errors are ignored, because the next startup will then detect or report the loss again.
+   */
   #write(change: ReturnType<typeof sealMeta>): void {
     this.#store.write([change]).listen(nothing, nothing);
   }

@@ -1,6 +1,7 @@
 /**
- * One node, whole: what it is made of and in which order it starts. Clock, disk, network and
- * clients come in as `NodePorts`: the real ones from `launch/`, simulated ones from `spec/sim`.
+ * Assembles a node from its components and defines their startup and shutdown order. The clock,
+ * disk, network and clients are injected through `NodeDeps`: real ones by `launch/`, simulated ones
+ * by `spec/sim`.
  */
 
 import { StoreError } from '../../base/errors.ts';
@@ -59,9 +60,8 @@ import { metricsCollector } from './metrics-collector.ts';
 import { foundingOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 
-/** All components of a node. */
 interface Anatomy {
-  /** Its clock is `ringClock`. */
+  /** The runtime services, with `ringClock` as their clock. */
   readonly system: System;
   readonly ringClock: RingClock;
   readonly config: Config;
@@ -69,7 +69,7 @@ interface Anatomy {
   readonly store: Store;
   readonly losses: Losses;
   readonly libraryNames: KeptNames;
-  /** Names writes. */
+  /** Issues the timestamps of writes. */
   readonly clock: StampClock;
   readonly background: AdmissionController;
   readonly longWaits: LongWaits;
@@ -78,7 +78,7 @@ interface Anatomy {
   readonly hints: HintStore;
   readonly scanner: Scanner;
   readonly sweeper: Sweeper;
-  /** Where the node shows itself as a Redis Cluster. */
+  /** Key counts per slot. Defined only with `cluster-enabled yes`. */
   readonly slotCounts: SlotCounts | undefined;
   readonly counts: OperationCounts;
   readonly founding: Founding;
@@ -102,22 +102,25 @@ export interface NodePorts {
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
   readonly version: string;
-  /** Where clients connect; `port` may leave that open. */
+  /** The actual client port, which may differ from the directive if `port` is 0. */
   readonly clientPort: number;
   process(): ProcessView;
-  /** A client asked for SHUTDOWN. */
+  /** Called when a client sends SHUTDOWN. */
   shutdown(): void;
-  /** Stops this node and starts another one on what it leaves; settles once that has its ring. */
+  /**
+   * Stops this node and starts a new one on the same storage. Resolves once the new node has joined
+   * its ring.
+   */
   restart(): Promise<void>;
 }
 
 export interface Node {
   readonly dispatch: Dispatch;
-  /** For metrics. */
+  /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
-  /** Undefined if the node is ready for clients. */
+  /** Returns why the node is not ready for clients, or undefined if it is ready. */
   notReadyReason(): string | undefined;
-  /** Settles when the background check of the storage is through. */
+  /** Resolves when the background verification of the storage has finished. */
   readonly verified: PromiseLike<unknown>;
   stop(): Promise<void>;
 }
@@ -129,7 +132,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const filter = new KeyFilter();
   const background = new AdmissionController(system);
   const trees = new HashTrees();
-  /** Settles once there is all that follows when the storage is read through. */
+  /** Resolves once all components that consume the startup scan have been created. */
   const isReady = new Deferred<void>();
   const slotCounts = config.flag('cluster-enabled') ? new SlotCounts() : undefined;
   const counted = { filter, follower: trees, slotCounts, foundKeys: new FoundKeys() };
@@ -171,7 +174,8 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     hintQuotaBytes: () => config.number('hint-quota-bytes'),
   });
   const scanner = new Scanner(replica, store, system);
-  // A hint for a member that is gone comes back here, and may be older than a tombstone.
+  // Pending hints must delay tombstone purging: a hint for a removed member is merged locally and
+  // may be older than a tombstone.
   const isAlone = (): boolean => topology.isSole && hints.pending === 0;
   const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
   const losses = await Losses.remembered(store, system, () => topology.isSole);
@@ -198,7 +202,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   };
 }
 
-/** Begins the work in the background, and to answer the other members. */
+/** Starts the background tasks and begins serving other members. */
 async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport): Promise<void> {
   const { config, system, store, background, sweeper, hints, topology, coordination } = anatomy;
   const { databases } = topology.identity;
@@ -211,7 +215,10 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
   await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
 }
 
-/** No two members of a ring give their clients the same ids, which stay below 2^53. */
+/**
+ * Derives a range of client IDs from the node ID, so that members assign different IDs. All IDs
+ * stay below 2^53.
+ */
 function numberClients(clients: Clients, topology: Topology): void {
   const hexDigits = 5;
   const number = 1 + Number.parseInt(topology.selfId.slice(0, hexDigits), 16);
@@ -220,14 +227,20 @@ function numberClients(clients: Clients, topology: Topology): void {
   topology.onChange(begin);
 }
 
-/** All parts go by the time of the ring, except the transport, which goes by no wall clock. */
+/**
+ * Replaces the system clock with ring time for all components except the transport, which never
+ * reads the wall clock.
+ */
 function inRingTime(ports: NodePorts): NodePorts & Pick<Anatomy, 'ringClock' | 'longWaits'> {
   const ringClock = new RingClock(ports.system.clock);
   const system = { ...ports.system, clock: ringClock };
   return { ...ports, ringClock, system, longWaits: new LongWaits(ringClock) };
 }
 
-/** Stops each part after those that need it. The hash trees are left for the next start. */
+/**
+ * Stops the components in reverse dependency order, and saves the Merkle trees for the next
+ * startup.
+ */
 async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
   const { founding, background, sweeper, coordination, transport } = anatomy;
   const { store, trees, replica, clock } = anatomy;
@@ -242,8 +255,8 @@ async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
 }
 
 /**
- * The epoch of the last process lives on if it stopped cleanly, and this sound storage is what it
- * left.
+ * Resumes the previous process's actor epoch if that process shut down cleanly and the storage is
+ * verified to be exactly as it left it.
  */
 function trustMarker(
   { marker }: OpenReport,
@@ -257,7 +270,7 @@ function trustMarker(
   store.verified.listen(check, nothing);
 }
 
-/** Comes to a ring, remembered or new; may wait for the others. */
+/** Restores the node's ring membership, or joins or creates a ring. May wait for other nodes. */
 async function belong(
   { founding, store, transport }: Pick<Anatomy, 'founding' | 'store' | 'transport'>,
   isReady: Deferred<void>,
@@ -277,8 +290,10 @@ async function belong(
   }
 }
 
-/** The flush stamps that a node finds when it starts (storage/records/flush-stamps.ts).
- * Throws if both copies are damaged: flushed keys would show again. */
+/**
+ * Loads the flush timestamps at startup (storage/records/flush-stamps.ts). Throws if both copies
+ * are corrupt, because flushed keys would otherwise reappear.
+ */
 async function flushedStamps(
   store: Store,
   databases: number,
@@ -288,17 +303,25 @@ async function flushedStamps(
   return found ?? FlushStamps.none(databases);
 }
 
-/** If the row is damaged, the space is reclaimed once more. */
+/**
+ * Loads the timestamps of the flushes whose space has been reclaimed. If the row is corrupt,
+ * reclamation simply runs again.
+ */
 async function reclaimedStamps(store: Store, databases: number): Promise<FlushStamps> {
   const found = await readRow(store, metaKey(reclaimedMetaName), FlushStamps.decode);
   return found === undefined || found === damaged ? FlushStamps.none(databases) : found;
 }
 
-/** LevelDB's write buffers and mapped tables, and Node's young generation under load. */
+/**
+ * Memory used outside the record cache: LevelDB's write buffers and mapped tables, and V8's young
+ * generation under load.
+ */
 const besideTheCacheBytes = 84 * 1024 * 1024;
 
-/** The directives about this node's own disk and memory.
- * `cache-bytes` speaks of the process, so what comes with the records counts too, up to half. */
+/**
+ * Returns the size of the record cache. `cache-bytes` also covers the engine's overhead, which is
+ * subtracted up to half of the budget.
+ */
 function recordCacheBytes(config: Config): number {
   const cacheBytes = config.number('cache-bytes');
   return Math.max(cacheBytes / 2, cacheBytes - besideTheCacheBytes);

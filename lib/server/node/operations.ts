@@ -1,7 +1,7 @@
 /**
- * Runs the operations of clients and of peers. In a ring of one the replica itself coordinates,
- * which is faster and the same to the commands above; the ring takes over the moment another member
- * is let in, and gives back when the last other has left.
+ * Executes the operations of clients and peers. A single-node ring uses a faster local path behind
+ * the same interface. The node switches to the replicated path as soon as a second member is
+ * admitted, and back when the last other member has left.
  */
 import { nothing } from '../../base/later.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
@@ -31,9 +31,9 @@ import { headPlaceOf, type Place } from '../../storage/records/place.ts';
 
 export interface OperationsPorts {
   readonly topology: Topology;
-  /** Where the node shows itself as a Redis Cluster. */
+  /** Defined only with `cluster-enabled yes`. */
   readonly ownSlots: OwnSlots | undefined;
-  /** Throws a RedisError if that node may not have this of this one. */
+  /** Throws a `RedisError` if this node must not provide the service to that peer. */
   refuse(from: PeerId, service: Service): void;
 }
 
@@ -44,11 +44,14 @@ interface Ways<T> {
 
 export class Operations {
   readonly coordinator: GatedCoordinator;
-  /** The clients of this node that wait for keys. */
+  /** This node's clients that are blocked on keys. */
   readonly waits: KeyWaits;
-  /** What they have taken, until they have it. */
+  /** Popped elements whose delivery to a client has not been acknowledged yet. */
   readonly parcels: Parcels;
-  /** What this node does after its start, before it coordinates. */
+  /**
+   * Loads large collections and their missed updates after startup, before this node acts as
+   * coordinator.
+   */
   readonly catchUp: CatchUp;
   readonly #topology: Topology;
   readonly #ways: Ways<Gated>;
@@ -80,7 +83,8 @@ export class Operations {
       room.grown(headPlaceOf(element).id);
     };
     watched.onFill = (head) => room.grown(head.id, Number.POSITIVE_INFINITY);
-    // Consumers cannot wait for a stream that is gone; all other waiting commands miss nothing.
+    // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
+    // their key is deleted.
     watched.onEnd = (head, kind) => {
       if (kind === elementKinds.stream) room.grown(head.id);
     };
@@ -109,13 +113,13 @@ export class Operations {
     };
   }
 
-  /** Answers peers from now on. */
+  /** Starts serving requests from peers. */
   start(): void {
     this.#peerService.start();
     this.#unitService.start();
   }
 
-  /** Whether the replica of this node coordinates by itself. */
+  /** True if operations use the single-node path. */
   get isAlone(): boolean {
     return this.#isAlone;
   }
@@ -124,14 +128,16 @@ export class Operations {
     return this.#isAlone ? this.#units.alone : this.#units.amongPeers;
   }
 
-  /** Call it when members have come or gone. */
+  /**
+   * Switches between the single-node and replicated paths. Call it after every membership change.
+   */
   follow(): void {
     if (this.#topology.isAlone === this.#isAlone) return;
     this.#isAlone = this.#topology.isAlone;
     this.coordinator.turnTo(this.#way);
   }
 
-  /** What a member has lent, or waits for here, ends with it. */
+  /** Ends the leases and blocked waits associated with a member that has gone down. */
   peerDown(id: PeerId): void {
     this.#unitService.peerDown(id);
   }
@@ -173,7 +179,8 @@ function amongPeers(
     batched: coordinator(true),
     settled: async (db, keys) => {
       const places = keys.map((key) => parts.locator.locate(db, key));
-      // A member has gone back to the first release: units that have begun before end first.
+      // If a member was downgraded to release 5394cea, wait for transactions that started before
+      // the downgrade.
       const isApart = !lent.areOpen && !parts.ring.allCan('units');
       if (isApart) for (const { slot } of places) await lent.pass(slot, nothing);
       await writes.settled(places);

@@ -1,4 +1,7 @@
-/** The directives about this node among others: its addresses, and its seeds. */
+/**
+ * Derives the peer transport and ring bootstrap options, such as addresses and seeds, from the
+ * configuration.
+ */
 
 import type { FoundingOptions } from '../../cluster/membership/founding.ts';
 import { addressesOf } from '../../cluster/membership/seeds.ts';
@@ -8,12 +11,12 @@ import type { PeerTransportOptions } from '../../cluster/transport/peer-transpor
 import type { PeerAddress } from '../../cluster/transport/transport.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 
-/** The default distance of the peer port from the port for clients. */
+/** The default peer port is the client port plus this offset. */
 const peerPortOffset = 10_000;
 const portMax = 65_535;
-/** The longest name of a zone in a layout. */
+/** Maximum length of a zone name in a layout. */
 const zoneBytesMax = 255;
-/** A frame holds a record, which may have several siblings of the longest value. */
+/** A frame must fit a whole record, which may have several siblings of the maximum value size. */
 const longestValuesMax = 4;
 const frameOverheadBytes = 1024 * 1024;
 const u32Max = 2 ** 32 - 1;
@@ -55,7 +58,8 @@ export function foundingOptions(
     expectedNodes: config.number('bootstrap-expect'),
     replace: config.text('replace-node'),
     salvage: config.flag('salvage'),
-    // Members on other machines always have a secret.
+    // Without a peer secret there can be no members on other machines, so there is no need to wait
+    // for one to connect.
     listenMs: config.text('peer-secret') === '' ? 0 : dialledMs,
     facts: {
       name: config.text('node-name'),
@@ -68,7 +72,10 @@ export function foundingOptions(
   };
 }
 
-/** 0: any free port. So it is where port + 10000 would be none. */
+/**
+ * Returns the peer port. Falls back to 0, meaning any free port, if the client port is 0 or adding
+ * 10000 would exceed the port range.
+ */
 function peerPortOf(config: Config): number {
   const port = config.number('port') || config.number('tls-port');
   const usual = port === 0 || port + peerPortOffset > portMax ? 0 : port + peerPortOffset;
@@ -80,8 +87,9 @@ function hostOf(config: Config): string {
 }
 
 /**
- * Chooses the address that others can reach from those that a node listens on. Empty if it listens
- * on all: any address by which others reach it will do. Loopback is left for a ring on one machine.
+ * Chooses the bind address to announce to other nodes. Returns an empty string for a wildcard bind,
+ * in which case any address at which peers reach the node is used. A loopback address is the last
+ * resort, for rings on one machine.
  */
 export function announcedHost(binds: readonly string[]): string {
   const needed = binds.filter((bind) => !bind.startsWith('-'));
@@ -91,9 +99,12 @@ export function announcedHost(binds: readonly string[]): string {
   return reachable ?? (named.length < hosts.length ? '' : (named[0] ?? ''));
 }
 
-/** `*`, `::*`, `0.0.0.0`, `::` and its longer forms. */
+/** Matches the wildcard addresses: `*`, `::*`, `0.0.0.0`, and `::` in all its forms. */
 const everyAddress = /^(\*|::\*|[0.:]*)$/;
-/** Link-local addresses mean something on one network only, and need its name. */
+/**
+ * Matches loopback and link-local addresses. A link-local address is valid on only one network and
+ * requires an interface name.
+ */
 const ownMachine = /^(127\.|::1$|localhost$|fe80:)/i;
 
 function seedsOf(text: string): readonly PeerAddress[] {

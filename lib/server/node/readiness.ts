@@ -1,6 +1,6 @@
 /**
- * Whether this node serves its clients: the one answer behind PING, `serving` in INFO, and whatever
- * else asks for its health.
+ * Determines whether the node can serve clients. PING, `serving` in INFO and the health probes all
+ * rely on this class.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
@@ -9,7 +9,7 @@ import { tooFew } from '../../replication/coordinator/common/unanswered.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
 
-/** A member that cannot be reached for so long does not keep the others from serving. */
+/** Maximum time after startup for which an unreachable member delays this node's readiness. */
 const findingMs = 10_000;
 
 export class Readiness {
@@ -30,7 +30,10 @@ export class Readiness {
     this.#startedAtMs = clock.monotonicMs();
   }
 
-  /** The error that every request, or every write, gets; undefined: they are served. */
+  /**
+   * The error that all requests, or all writes, currently fail with. Undefined if there is no
+   * outage.
+   */
   get outage(): string | undefined {
     const { refusals, severalMembers, members, operations } = this.#coordination;
     const refusal = refusals.current;
@@ -45,8 +48,8 @@ export class Readiness {
   }
 
   /**
-   * After a start also: the members that are up have found this node again, and it them, so that
-   * the next one may be restarted.
+   * True if there is no outage and the node has reconnected with all live members since startup. A
+   * rolling restart can then proceed to the next node.
    */
   get isServing(): boolean {
     return this.notReadyReason === undefined;

@@ -1,4 +1,7 @@
-/** What this node refuses to its clients and to its peers now, and why. */
+/**
+ * Determines which client and peer requests the node must reject in its current state, and with
+ * which error.
+ */
 import { RedisError } from '../../base/errors.ts';
 import type { LayoutExchange } from '../../cluster/membership/layout-exchange.ts';
 import type { Refusal, Standing } from '../../cluster/membership/standing.ts';
@@ -9,7 +12,7 @@ import type { RingTime } from './ring-time.ts';
 
 const fillsAnew: Refusal = {
   of: 'everything',
-  text: 'CLUSTERDOWN this node has lost what it held, and fills itself anew from the others',
+  text: 'CLUSTERDOWN this node has lost its data and is rebuilding from other replicas',
 };
 
 export interface RefusalsPorts {
@@ -21,8 +24,11 @@ export interface RefusalsPorts {
   isEmptying(): boolean;
 }
 
-/** The node that has asked passes it on to its client. ERR ends a wait, CLUSTERDOWN would not. */
-const hasLeft = 'ERR this node is no member of its ring any more: connect to another one';
+/**
+ * Sent to a removed node, which relays it to its client. The prefix is ERR because CLUSTERDOWN
+ * would not end a blocking command.
+ */
+const hasLeft = 'ERR this node is no longer a member of the ring; connect to another node';
 
 export class Refusals {
   readonly #ports: RefusalsPorts;
@@ -31,25 +37,31 @@ export class Refusals {
     this.#ports = ports;
   }
 
-  /** Why this node does not serve its clients now, or only in part. Asked for each request. */
+  /**
+   * The reason for rejecting all client requests, or only writes, if there is one. Checked on every
+   * request.
+   */
   get current(): Refusal | undefined {
     const { topology, standing, time } = this.#ports;
     if (standing.refusal !== undefined) return standing.refusal;
     return topology.isRefilling || this.#ports.isEmptying() ? fillsAnew : time.refusal;
   }
 
-  /** Throws a RedisError if that node may not have this of this one. */
+  /** Throws a `RedisError` if this node must not provide the service to that peer. */
   check(from: PeerId, service: Service): void {
     const { topology, exchange, standing } = this.#ports;
     if (!topology.isKnown(from)) throw new RedisError(hasLeft);
     if (exchange.conflictsWith(from)) {
-      throw new RedisError('CLUSTERDOWN this node goes by another layout of that version');
+      throw new RedisError(
+        'CLUSTERDOWN layout conflict: two nodes have different ring layouts with the same version',
+      );
     }
     const refusal = this.current;
     if (refusal === undefined || (refusal.of === 'writes' && service === 'read')) return;
-    // Copies of writes are taken as soon as they can stay.
+    // A rebuilding node accepts replicated writes as soon as it has wiped its old data.
     if (refusal === fillsAnew && service === 'keep' && !this.#ports.isEmptying()) return;
-    // The clock of this node is wrong, and copies were named by those of others.
+    // A wrong local clock does not affect replicated writes, whose timestamps come from other
+    // nodes.
     const isForClock = standing.refusal === undefined && refusal !== fillsAnew;
     if (isForClock && service === 'keep') return;
     throw new RedisError(refusal.text);

@@ -1,6 +1,6 @@
 /**
- * Makes the parts that operations over the ring share. The membership, the view of the ring, pings
- * and succession ask each other, so some are asked for before they are made.
+ * Creates the components that replicated operations share. Membership, the ring view, pings and
+ * leadership depend on each other, so some references are bound late.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -54,7 +54,7 @@ export interface RingParts extends RingCoordinatorDeps {
   readonly succession: Succession;
   readonly terms: Terms;
   readonly lastMessages: LastMessages;
-  /** See `SuccessionPorts`. */
+  /** In-flight transactions that were forwarded to other members. See `SuccessionPorts`. */
   readonly sentUnits: UnderWay;
   readonly retirement: Retirement;
   readonly fullDisks: FullDisks;
@@ -78,7 +78,7 @@ interface RingPartsDeps {
   readonly keeper: Keeper;
 }
 
-/** What is asked for before it is made. */
+/** Late-bound references that break the dependency cycles between components. */
 interface Late {
   ring?: RingView;
   parts?: RingParts;
@@ -86,19 +86,21 @@ interface Late {
   succession?: Succession;
 }
 
-/** Operations of clients under way at once at one node. */
+/** Maximum number of client operations in flight on one node. */
 const operationsMax = 2048;
-/** Milliseconds after which a healthy node has answered. */
+/** Delay before a hedged request goes to another node. A healthy node replies within this time. */
 const hedgeMs = 80;
 
 export interface RingPartsPorts {
   readonly databases: DatabaseCount;
   readonly endpoints: ClientEndpoints;
-  /** Whether this node has read what it needs to decide quickly, after its start. */
+  /**
+   * True once the node has loaded the data that it needs to coordinate efficiently after startup.
+   */
   hasCaughtUp(): boolean;
-  /** The members know that this node's disk has lost what it held. */
+  /** Called when other members reveal that this node's disk has lost data that it used to hold. */
   diskWentBack(): void;
-  /** Whether this node's clock is so wrong that it takes no writes. */
+  /** True if clock skew is so large that this node rejects writes. */
   isClockWrong(): boolean;
 }
 
@@ -145,7 +147,8 @@ export async function makeRingParts(
     ...{ terms, underWay, sentUnits },
     takesWrites: () => ring.takesWrites(ring.self) && !ports.isClockWrong(),
     isBehind: () => !ports.hasCaughtUp(),
-    // With W = 1 its answer alone is enough.
+    // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
+    // not matter.
     isRemote: () =>
       remoteness.look(membership.health.nearestMs, ring.others) &&
       leastW(needed.config, needed.topology.identity.n) > 1,
@@ -191,7 +194,8 @@ async function abilitiesOf(
 ): Promise<MemberAbilities> {
   const remembered = await readCommon(store);
   return new MemberAbilities({
-    // What joins a node that is alone counts by what that can do, until it has announced itself.
+    // A member that joins a single node is assumed to have the same capabilities until it announces
+    // its own.
     common: topology.isAlone ? ownAbilities : remembered,
     remembered,
     others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
@@ -229,7 +233,8 @@ function successionOf(
     isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
     mayServe: () => membership.standing.refusal === undefined,
     nextChange: () => ring.nextChange(),
-    // Members of the first release would go on sending their writes to this node.
+    // Members running release 5394cea would keep forwarding writes to this node after it stepped
+    // down.
     sharesKeys: () => ring.n > 1 && ring.allCan('take-over'),
     standsIn: (member, slot, forId = ring.idOf(ring.self)) => {
       const owners = ring.coordinatorsOf(slot);

@@ -1,4 +1,7 @@
-/** The settings of operations over the ring, from the directives and the current ring. */
+/**
+ * Derives the quorums, timeout and size limits of replicated operations from the configuration and
+ * the current ring.
+ */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { ringStringBytesMax } from '../../model/strings/apply.ts';
@@ -9,7 +12,10 @@ import { databaseQuorums } from '../config/database-quorums.ts';
 /** The parts of the ring that the settings depend on. */
 type Shape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
 
-/** A class, so that what asks it with every operation stays compiled when the ring changes. */
+/**
+ * A class keeps the object shape stable, so that V8 does not deoptimize the hot path when the
+ * settings are rebuilt.
+ */
 class Settings implements OperationSettings {
   readonly timeoutMs: number;
   readonly strict: boolean;
@@ -37,8 +43,9 @@ class Settings implements OperationSettings {
 }
 
 /**
- * Asked for with every operation, so the directives are read when they or the ring change.
- * `copies`: the N that the ring was founded with.
+ * Returns a getter for the current settings. Every operation calls it, so the settings are cached
+ * and rebuilt only when a directive or the ring changes. `replicationFactor` is the N with which
+ * the ring was created.
  */
 export function followSettings(
   config: Config,
@@ -56,15 +63,18 @@ export function followSettings(
 
 const followed = ['request-timeout-ms', 'quorum-strict', 'proto-max-bulk-len', 'sibling-limit'];
 
-/** The lowest W of all databases: how many owners hold each acknowledged write. */
+/**
+ * Returns the lowest W of all databases, which is the number of copies that every acknowledged
+ * write is guaranteed to have.
+ */
 export function leastW(config: Config, copies: number): number {
   const others = [...databaseQuorums(config).values()].map(({ w }) => w);
   return Math.min(defaultQuorum(config, copies).w, ...others);
 }
 
 /**
- * A node that has joined a ring with more copies than usual need not be told: without a directive
- * of its own it takes the majority of them, so that what it reads is the newest.
+ * Returns the default R and W. If `quorum` is not set and the ring has a non-default N, both are a
+ * majority of N, so that reads still see the latest write.
  */
 function defaultQuorum(config: Config, copies: number): Pick<Quorum, 'r' | 'w'> {
   const [n, r = 1, w = 1] = config.text('quorum').split(' ').map(Number);
@@ -74,8 +84,8 @@ function defaultQuorum(config: Config, copies: number): Pick<Quorum, 'r' | 'w'> 
 }
 
 /**
- * R and W are capped by N, and N by the members. While the ring grows, W is that of the larger
- * layout; in the smaller one it is as many as there are.
+ * Caps R and W at N, which is itself capped at the number of members. During a layout change, W
+ * follows the larger layout; in the smaller one, a write needs at most as many owners as exist.
  */
 function capped({ r, w }: Pick<Quorum, 'r' | 'w'>, { n, layouts }: Shape): Quorum {
   const most = Math.max(...layouts.map((layout) => layout.n));

@@ -1,4 +1,4 @@
-/** The ring as DYN.RING STATUS shows it. */
+/** Builds the ring status that DYN.RING STATUS reports. */
 
 import type { Gossip } from '../../cluster/gossip/gossip.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -32,7 +32,10 @@ export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): 
   return { version: newest.version, transition: isChanging ? newest.version : 0, selfId, members };
 }
 
-/** Members, and those that still hand over what they had, or died before they had. */
+/**
+ * Returns the active members, plus leaving members that are still handing off data or died before
+ * they finished.
+ */
 function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly number[] {
   const isLeaving = (id: PeerId): boolean => {
     const state = gossip.entry(id)?.state;
@@ -43,7 +46,10 @@ function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly num
     .filter((number) => ring.active.includes(number) || isLeaving(ring.idOf(number)));
 }
 
-/** How many partitions a member has yet to fill. For other members only all or none is known. */
+/**
+ * Returns the number of partitions that a member has yet to receive. Partial progress is known only
+ * for this node.
+ */
 function pendingOf(id: PeerId, topology: Topology): number {
   const { newest, oldest, selfId, isChanging } = topology;
   if (id === selfId) return topology.pending.length;

@@ -1,4 +1,7 @@
-/** Keeps the time of the ring (cluster/membership/ring-clock.ts), and notices when this clock is off. */
+/**
+ * Keeps ring time synchronized with the other members (cluster/membership/ring-clock.ts) and
+ * detects skew of the local clock.
+ */
 
 import type { Log } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -25,17 +28,20 @@ export class RingTime {
     this.#watch = new ClockWatch(log);
   }
 
-  /** Whether it is known what time the members go by. */
+  /** True once the other members' ring time is known. */
   get isKnown(): boolean {
     return this.#clock.knows(this.#there);
   }
 
-  /** Takes over the time of the ring. */
+  /** Adopts the ring time of the live members at startup. */
   begin(): void {
     if (!this.#topology.isAlone) this.#clock.begin(this.#there);
   }
 
-  /** Call it all the time. While no other member answers, the last verdict stays. */
+  /**
+   * Checks for clock skew and adjusts the ring clock. Call it periodically. The last skew result
+   * stands while no other member is reachable.
+   */
   compare(): void {
     const { isAlone } = this.#topology;
     const there = this.#there;
@@ -44,7 +50,10 @@ export class RingTime {
     else this.#clock.steer(there);
   }
 
-  /** Why this node takes no writes, if its clock is wrong; one that was just set right is right. */
+  /**
+   * The error for writes while the local clock is skewed. The skew is rechecked first, so a
+   * correction takes effect immediately.
+   */
   get refusal(): Refusal | undefined {
     if (this.#watch.refusal !== undefined) this.compare();
     return this.#watch.refusal;

@@ -9,19 +9,19 @@ interface Copies {
 }
 
 const fewMembers =
-  'with two members, R or W of 2 means that one death stops quorum requests; ' +
-  "'quorum 2 1 1' goes on with one";
+  'with two members and R or W of 2, quorum requests fail if either member is down; ' +
+  "use 'quorum 2 1 1' to tolerate one failure";
 const manyMembers =
-  'the ring has more members than copies of a key, so scripts, and what else changes several ' +
-  'keys together, need one {hash tag} in the names of these';
+  'the ring has more members than replicas per key, so scripts and other atomic ' +
+  'multi-key operations require their keys to share a {hash tag}';
 
-/** undefined: there is nothing to know. */
+/** Returns a warning about the limitations of this ring size, or undefined if there are none. */
 export function adviceOnSize(members: number, { n, r, w }: Copies): string | undefined {
   if (members > n) return manyMembers;
   return members === 2 && (r === n || w === n) ? fewMembers : undefined;
 }
 
-/** Says it now, and whenever it changes. */
+/** Logs the ring size warning now, and again whenever a ring change produces a different one. */
 export function adviseOnSize({
   ring,
   settings,
@@ -34,7 +34,7 @@ export function adviseOnSize({
   let said: string | undefined;
   const look = (): void => {
     const { r, w } = settings().quorum(0);
-    // While a small ring grows, the layout that is read from has fewer copies than it is going to.
+    // Use the newest layout: while a small ring grows, the read layout still has a lower N.
     const { n, members: ids } = ring.layouts.at(-1) ?? ring.reading;
     const members = ids.length;
     const advice = adviceOnSize(members, { n, r, w });

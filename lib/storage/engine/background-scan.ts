@@ -1,8 +1,9 @@
 /**
- * Reads every record of one snapshot and compares the sums with the last batch row of the snapshot.
- * This finds what no single read can: records that are gone, came back, or are older than they
- * should be. It goes in small steps, so that clients do not notice it. Writes go on meanwhile, so
- * the result is a difference, which is added to the running sums later.
+ * Verifies the storage by reading every record of a snapshot and comparing the count and aggregate
+ * checksum with those in its last batch row. This detects damage that point reads cannot: missing,
+ * resurrected or rolled-back records. The scan runs in short slices to protect client latency.
+ * Writes continue in the meantime, so the result is a delta that is later applied to the running
+ * totals.
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Background } from '../../base/runtime/admission-controller.ts';
@@ -20,36 +21,41 @@ import { familyRange, slotRange } from './keys.ts';
 import { RowSum } from './row.ts';
 import type { Put, Range, Snapshot, Storage } from './storage.ts';
 
-/** Adds to a tally. */
+/** Adds `add` to the counter at `index`. */
 export type Count = (index: number, add: number) => void;
-/** Sees every row of one snapshot. */
+/** A visitor that recomputes the counters from every row of a snapshot. */
 export interface Census {
-  /** Counts a data or hint row for its tallies; a corrupt one only as a row. */
+  /**
+   * Adds a data or hint row to its counters. A corrupt row is counted as a row, but its contents
+   * are ignored.
+   */
   take(key: Buffer, row: Buffer, count: Count, isSound: boolean): void;
-  /** Called after the last row. `isWhole`: every row was sound. */
+  /** Called after the last row. `allIntact` is true if no row was corrupt or unreadable. */
   end(isWhole: boolean): void;
 }
 
 export interface ScanOptions {
   /**
-   * Makes a census for each scan from facts in the snapshot (flush stamps, ...). Called in the turn
-   * in which the snapshot is taken.
+   * Creates the visitor for one scan from the snapshot's metadata, such as flush timestamps. Called
+   * in the same tick in which the snapshot is taken.
    */
   census(snapshot: Snapshot): Promise<Census>;
-  /** Checks one row and counts it if it is corrupt. */
+  /** Returns true if the row is intact, and otherwise records it as corrupt. */
   sound(key: Buffer, row: Buffer): boolean;
   readonly background: Background;
-  /** Limits a cursor's range: an open cursor keeps the tables that compactions have replaced. */
+  /**
+   * Limits a cursor's range, because an open cursor pins the tables that compactions have replaced.
+   */
   slotsPerCursor?(): number;
 }
 
 export interface ScanResult {
-  /** The batch after which the map looked like this. */
+  /** The number of the last batch in the snapshot. */
   readonly number: number;
-  /** The sums found minus the sums that this batch row states. */
+  /** The totals found by the scan, minus the totals recorded in the batch row. */
   readonly sums: Sums;
   readonly tallies: ReadonlyMap<number, number>;
-  /** Places that the engine could not read; at least one record each. */
+  /** Number of ranges that the engine could not read. Each represents at least one record. */
   readonly unreadable: number;
   readonly corrupt: number;
 }
@@ -73,7 +79,7 @@ export class BackgroundScan {
     this.#options = options;
   }
 
-  /** undefined: stopped, or the storage was closed on the way. */
+  /** Resolves to undefined if the scan is stopped or the storage is closed before it finishes. */
   async run(storage: Storage): Promise<ScanResult | undefined> {
     try {
       const snapshot = storage.snapshot();
@@ -105,7 +111,7 @@ export class BackgroundScan {
     return { number: row.number, sums, tallies: this.#tallies, ...damage };
   }
 
-  /** undefined: unreadable, so there is nothing to compare with. */
+  /** Returns undefined if the row is unreadable, in which case the totals cannot be verified. */
   async #lastBatchRow(snapshot: Snapshot): Promise<BatchRow | undefined> {
     const cursor = snapshot.cursor({ ...familyRange('batch'), reverse: true });
     try {
@@ -131,7 +137,10 @@ export class BackgroundScan {
     }
   }
 
-  /** After a place that cannot be read it continues with the next slot, so it always ends. */
+  /**
+   * Scans all data rows. After a read error it skips to the next slot, so the scan always
+   * terminates.
+   */
   async #scanSlots(snapshot: Snapshot, census: Census): Promise<void> {
     const slots = 2 ** 16;
     for (let slot = 0; slot < slots && !this.#stopped; ) {
@@ -142,7 +151,7 @@ export class BackgroundScan {
     }
   }
 
-  /** Returns the slot in which reading failed, or one beyond the last. */
+  /** Returns the slot in which a read failed, or infinity if none did. */
   async #scanRange(
     snapshot: Snapshot,
     range: Range,
@@ -182,6 +191,6 @@ export class BackgroundScan {
     const damage = error instanceof StoreError && error.code !== 'closed';
     if (!damage) throw error;
     this.#unreadable += 1;
-    this.#system.log.warning('a part of the storage cannot be read', { error: error.message });
+    this.#system.log.warning('part of the storage is unreadable', { error: error.message });
   }
 }

@@ -1,11 +1,11 @@
 /**
- * A file that holds disk space for emergencies, such as another program using up the reserve
- * (disk-space.ts). It has two uses:
+ * A file that reserves disk space for emergencies, such as another program using up the free-space
+ * reserve (disk-space.ts). It has two uses:
  *
- * - Opening LevelDB turns its log into tables. A process that starts with no free space removes the
- *   ballast so that it can serve reads.
- * - Most of it is lent out so that deletes can run. A small file remains for the first use, which
- *   is enough because the log stays short on a full disk.
+ * - Opening LevelDB converts its log into tables. A process that starts with no free space removes
+ *   the ballast so that it can serve reads.
+ * - On a full disk, most of the ballast is freed so that deletes can run. A small file remains for
+ *   the first use, which is enough because the log stays short on a full disk.
  */
 import type { SmallFiles, Storage } from './storage.ts';
 
@@ -30,13 +30,13 @@ export class Ballast {
     return this.#isLent ? this.bytes - this.#remainderBytes : 0;
   }
 
-  /** Creates the file at startup, unless the previous process had lent it out. */
+  /** Creates the file at startup, unless the previous process had shrunk it. */
   async create(): Promise<void> {
     this.#isLent = (await this.#files.names()).includes(remainderName);
     if (!this.#isLent) await this.restore();
   }
 
-  /** Fails with `full` if the whole ballast does not fit. */
+  /** Restores the ballast to its full size. Fails with `full` if there is not enough disk space. */
   async restore(): Promise<void> {
     await this.#files.reserve(wholeName, this.bytes);
     if (this.#isLent) await this.#files.release(remainderName);

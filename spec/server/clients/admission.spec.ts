@@ -7,26 +7,26 @@ import {
 } from '../../../lib/server/clients/admission.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 
-describe('admission', () => {
-  it('refuses strangers from elsewhere while there is no password', () => {
+describe('client admission', () => {
+  it('rejects remote clients in protected mode when no password is set', () => {
     expect(refusal(new Config(), 0, false)).to.equal(protectedMode);
     expect(refusal(new Config(), 0, true)).to.equal(undefined);
   });
 
-  it('lets anybody try where the operator wants it so', () => {
+  it('admits remote clients when protected-mode is off', () => {
     const open = new Config();
     open.set([['protected-mode', 'no']]);
     expect(refusal(open, 0, false)).to.equal(undefined);
   });
 
-  it('refuses the client beyond maxclients', () => {
+  it('rejects a client once maxclients is reached', () => {
     const settings = new Config();
     settings.set([['maxclients', '2']]);
     expect(refusal(settings, 1, true)).to.equal(undefined);
     expect(refusal(settings, 2, true)).to.equal(tooManyClients);
   });
 
-  it('knows the loopback addresses, and takes what it does not know for foreign', () => {
+  it('recognizes loopback addresses and treats any other address as remote', () => {
     for (const address of ['127.0.0.1', '127.1.2.3', '::1', '::ffff:127.0.0.1']) {
       expect(isLoopback(address), address).to.equal(true);
     }

@@ -3,7 +3,7 @@ import { encodeRequest, RawClient } from '../../support/raw-client.ts';
 import { until } from '../../support/ring-process.ts';
 import { TestServer } from './fake-dispatch.ts';
 
-describe('the bytes that a pipeline has in flight', () => {
+describe('pipeline limit on in-flight bytes', () => {
   const value = Buffer.alloc(4 * 1024 * 1024, 'v');
   let test: TestServer;
   let client: RawClient;
@@ -25,21 +25,24 @@ describe('the bytes that a pipeline has in flight', () => {
     return client.next();
   }
 
-  /** Gives the server several event-loop iterations in which to start more. */
+  /**
+   * Waits for the named request to start, allows further event-loop iterations, then returns the
+   * number of started requests.
+   */
   async function startedAfter(name: string): Promise<number> {
     await until(`${name} has started`, async () => test.dispatch.isOpen(name));
     for (let tick = 0; tick < 100; tick += 1) await new Promise(setImmediate);
     return test.dispatch.started.length;
   }
 
-  it('include the arguments of unanswered requests', async () => {
+  it('counts the arguments of in-flight requests toward the byte limit', async () => {
     for (const name of 'abcd') client.send(encodeRequest('LATER', name, value));
     client.send('LATER e\r\n');
     expect(await startedAfter('d')).to.equal(4);
     for (const name of 'abcde') expect(await answer(name)).to.equal(name);
   });
 
-  it('include the replies that are expected after a large one', async () => {
+  it('counts estimated reply sizes toward the byte limit after a large reply', async () => {
     client.send('LATER first\r\n');
     await answer('first', value);
     client.send([...'abcdef'].map((name) => `LATER ${name}\r\n`).join(''));

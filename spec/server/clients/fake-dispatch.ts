@@ -1,6 +1,6 @@
 /**
- * A dispatch with few commands, made for connections: answers that come when the spec says so, big
- * answers, answers that close. Beside it the server on a port of its own.
+ * A fake dispatcher for connection tests, with commands that reply on demand, return large replies
+ * or close the connection. `TestServer` serves it on a free port.
  */
 import { after, Deferred, type Later } from '../../../lib/base/later.ts';
 import type { Dispatch } from '../../../lib/commands/core/dispatch.ts';
@@ -20,13 +20,14 @@ class FakeDispatch implements Dispatch {
   /** Requests as text, in the order in which they started. */
   readonly started: string[] = [];
   readonly #open = new Map<string, Deferred<Reply>>();
-  /** What CUT does to its connection. */
+  /** Called by the CUT command to close its own connection. */
   cut: (session: Session) => void = () => {};
-  /** Answers a WRITE, at the end of the iteration in which it came. */
+  /** Called to complete a WRITE at the end of the event-loop iteration in which it arrived. */
   commit: (answer: Deferred<Reply>) => void = () => {};
 
   /**
-   * LATER and PROMISE overlap, ALONE and SLOWLY do not; DECIDED and UNDECIDED do when decided.
+   * LATER and PROMISE may overlap with other requests; ALONE and SLOWLY are exclusive. DECIDED and
+   * UNDECIDED let later requests start only if their reply is known before the commit.
    */
   readonly #handlers: { readonly [name: string]: Handler } = {
     PING: () => pong,
@@ -94,7 +95,7 @@ class FakeDispatch implements Dispatch {
     return handler(session, args);
   }
 
-  /** Answers a LATER or ALONE that has started. */
+  /** Completes the pending request with the given name. */
   answer(name: string, reply: Reply = name): void {
     const deferred = this.#open.get(name);
     if (deferred === undefined) throw new Error(`${name} has not started`);

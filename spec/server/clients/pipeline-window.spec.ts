@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { placesMax } from '../../../lib/server/clients/limits.ts';
 import { PipelineWindow } from '../../../lib/server/clients/pipeline-window.ts';
 
-/** A server that gets through `perSecond` requests of a connection that always has more of them. */
+/** Simulates a server that completes `perSecond` requests per second from an endless pipeline. */
 class Server {
   nowMs = 0;
   slowestMs = 0;
@@ -26,20 +26,20 @@ class Server {
   }
 }
 
-describe('the requests of a connection that are under way', () => {
+describe('PipelineWindow', () => {
   for (const perSecond of [20_000, 2000, 300, 30]) {
-    it(`are each answered in time at ${perSecond} a second`, () => {
+    it(`keeps latency below the request timeout at ${perSecond} requests per second`, () => {
       const server = new Server();
       server.run(perSecond, 10_000);
       expect(server.slowestMs).to.be.below(5000);
     });
   }
 
-  it('are as many as there may be where they are answered soon', () => {
+  it('grows the window to its maximum when requests complete quickly', () => {
     expect(new Server().run(20_000, 10_000)).to.equal(placesMax);
   });
 
-  it('become fewer where it gets slow, and more again afterwards', () => {
+  it('shrinks the window when the server slows down and grows it after recovery', () => {
     const server = new Server();
     server.run(20_000, 10_000);
     expect(server.run(100, 5000)).to.be.within(2, 100);

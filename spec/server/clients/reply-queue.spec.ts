@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { OutputPages } from '../../../lib/redis/resp/resp-writer.ts';
 import { type Awaiting, type Place, ReplyQueue } from '../../../lib/server/clients/reply-queue.ts';
 
-/** For places that the spec fills by hand. */
+/** A no-op receiver for pending replies that the tests complete directly. */
 const nobody: Awaiting = { fill: () => undefined, broken: () => undefined };
 
-describe('reply queue', () => {
-  it('gives the replies in the order of their requests, whatever becomes ready first', () => {
+describe('ReplyQueue', () => {
+  it('emits replies in request order regardless of completion order', () => {
     const steps = fc.array(fc.record({ ready: fc.boolean(), fillNext: fc.nat() }), {
       maxLength: 60,
     });
@@ -40,7 +40,7 @@ describe('reply queue', () => {
     );
   });
 
-  it('counts what waits behind an open place apart from what may be sent', () => {
+  it('counts bytes queued behind a pending reply separately from bytes ready to send', () => {
     const queue = new ReplyQueue(new OutputPages());
     queue.add('a', 2);
     const place = queue.reserve(nobody);
@@ -50,7 +50,7 @@ describe('reply queue', () => {
     expect([queue.placesCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([0, 19, 0]);
   });
 
-  it('gives what became ready in one turn as one chunk', () => {
+  it('coalesces replies completed in the same tick into one chunk', () => {
     const queue = new ReplyQueue(new OutputPages());
     const places = Array.from({ length: 20 }, () => queue.reserve(nobody));
     for (const place of places) queue.fill(place, 'value', 2);

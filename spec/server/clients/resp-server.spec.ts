@@ -42,7 +42,7 @@ describe('RESP server', () => {
     return client;
   }
 
-  /** Lets the server do what it can without more input. */
+  /** Runs the event loop until `condition` is true. */
   async function until(condition: () => boolean): Promise<void> {
     while (!condition()) await new Promise((resolve) => setImmediate(resolve));
   }
@@ -53,12 +53,12 @@ describe('RESP server', () => {
 
   const onlyClient = () => {
     const [client] = server.registry.all();
-    if (client === undefined) throw new Error('nobody is connected');
+    if (client === undefined) throw new Error('no client is connected');
     return client;
   };
 
-  describe('order of replies', () => {
-    it('sends messages at once, but behind the word that their client is subscribed', async () => {
+  describe('reply ordering', () => {
+    it('sends push messages immediately, but never before the subscription is confirmed', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER pop\r\n');
@@ -76,7 +76,7 @@ describe('RESP server', () => {
       expect(`${bytes}`).to.equal('$10\r\nsubscribed\r\n$7\r\nmessage\r\n');
     });
 
-    it('sends what has to come behind replies before one that waits for a key', async () => {
+    it('lets queued push messages overtake the reply of a command that is blocked on a key', async () => {
       await start();
       const client = await connect();
       client.send('ALONE pop\r\n');
@@ -95,7 +95,7 @@ describe('RESP server', () => {
       expect(await client.nextReplies(2)).to.deep.equal(['pop', 'last']);
     });
 
-    it('sends replies in the order of requests, whatever is ready first', async () => {
+    it('sends replies in request order regardless of completion order', async () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\nPING\r\nLATER b\r\nECHO x\r\nPROMISE p\r\nLATER c\r\n');
@@ -108,7 +108,7 @@ describe('RESP server', () => {
       expect(await client.nextReplies(6)).to.deep.equal(['a', 'PONG', 'b', 'x', 'p', 'c']);
     });
 
-    it('starts a request that does not overlap only when everything before is answered', async () => {
+    it('starts an exclusive request only after all earlier requests have completed', async () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\nALONE b\r\nPING\r\nLATER c\r\n');
@@ -125,7 +125,7 @@ describe('RESP server', () => {
       expect(await client.nextReplies(4)).to.deep.equal(['a', 'b', 'PONG', 'c']);
     });
 
-    it('starts what comes behind a unit of work once that has decided', async () => {
+    it('starts the request after a transaction as soon as the transaction has executed', async () => {
       await start();
       const client = await connect();
       client.send('DECIDED a\r\nLATER b\r\nUNDECIDED c\r\nLATER d\r\nALONE e\r\n');
@@ -142,21 +142,21 @@ describe('RESP server', () => {
       expect(await client.nextReplies(5)).to.deep.equal(['a', 'b', 'c', 'd', 'e']);
     });
 
-    it('sends nothing for a reply that is none', async () => {
+    it('writes nothing for a command that has no reply', async () => {
       await start();
       const client = await connect();
       client.send('SILENCE\r\nPING\r\n');
       expect(await client.next()).to.equal('PONG');
     });
 
-    it('speaks RESP3 from the reply on that agrees to it', async () => {
+    it('switches to RESP3 starting with the reply to HELLO', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('HELLO\r\n');
       expect(`${await client.receive(3)}`).to.equal('_\r\n');
     });
 
-    it('answers a client that sends byte by byte', async () => {
+    it('replies to a request that arrives one byte at a time', async () => {
       await start();
       const client = await connect();
       for (const byte of encodeRequest('ECHO', 'slow')) {
@@ -167,8 +167,8 @@ describe('RESP server', () => {
     });
   });
 
-  describe('writes', () => {
-    /** Writes of server sockets that reach Node, counted by their connection. */
+  describe('socket write batching', () => {
+    /** Returns the number of low-level writes to server-side sockets while `work` runs. */
     async function countWrites(work: () => Promise<void>): Promise<number> {
       const write = Reflect.get(SocketClass.prototype, '_writeGeneric');
       let count = 0;
@@ -198,7 +198,7 @@ describe('RESP server', () => {
       expect(count).to.equal(1);
     });
 
-    it('sends the replies that become ready in one turn in one write', async () => {
+    it('sends replies that complete in the same tick in one write', async () => {
       await start();
       const client = await connect();
       client.send(Array.from({ length: 50 }, (_, index) => `LATER k${index}\r\nPING\r\n`).join(''));
@@ -210,7 +210,7 @@ describe('RESP server', () => {
       expect(count).to.equal(1);
     });
 
-    it('sends the reply to a write in the iteration of its commit', async () => {
+    it('sends the reply to a write in the same event-loop iteration as its commit', async () => {
       await start();
       const client = await connect();
       const writtenByTheNext = new Promise((resolve) => {
@@ -224,8 +224,8 @@ describe('RESP server', () => {
     });
   });
 
-  describe('endings', () => {
-    it('answers a protocol error behind earlier replies, runs nothing after it, and closes', async () => {
+  describe('closing connections', () => {
+    it('reports a protocol error after earlier replies, then closes without running later requests', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n*x\r\nPING\r\n');
@@ -239,14 +239,14 @@ describe('RESP server', () => {
       expect(server.dispatch.started).to.deep.equal(['LATER a']);
     });
 
-    it('closes after the reply of a command that says so, and runs nothing behind it', async () => {
+    it('closes the connection after replying to QUIT and ignores later requests', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('PING\r\nQUIT\r\nPING\r\n');
       expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n+OK\r\n');
     });
 
-    it('closes after a late reply too', async () => {
+    it('closes the connection after an asynchronous reply to a closing command', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('QUITLATER a\r\nPING\r\n');
@@ -255,7 +255,7 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal('$1\r\na\r\n');
     });
 
-    it('answers everything that came before the client half-closed, then closes', async () => {
+    it('replies to all requests received before a half-close, then closes', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\nALONE b\r\nPING\r\n');
@@ -268,7 +268,7 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal('$1\r\na\r\n$1\r\nb\r\n+PONG\r\n');
     });
 
-    it('gives back what was taken for a client that ended while it waited for a key', async () => {
+    it('requeues a popped element when its client disconnects while blocked', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('PING\r\nALONE a\r\n');
@@ -284,7 +284,7 @@ describe('RESP server', () => {
       expect(told).to.deep.equal(['back']);
     });
 
-    it('counts what was taken as delivered only once the replies before it have left', async () => {
+    it('acknowledges a pop only after all earlier replies have been sent', async () => {
       await start();
       const client = await connect();
       const told: string[] = [];
@@ -310,13 +310,14 @@ describe('RESP server', () => {
       server.dispatch.answer('e');
       await settled();
       expect(told).to.deep.equal(['b had']);
-      // A client that has not waited for it may leave without it.
+      // The client was not blocked, so the pop is acknowledged although it disconnects before the
+      // reply.
       client.socket.resetAndDestroy();
       await until(() => told.length > 1);
       expect(told).to.deep.equal(['b had', 'e had']);
     });
 
-    it('counts what was taken as delivered while the next request waits', async () => {
+    it('acknowledges a pop while the next request is still pending', async () => {
       await start();
       const client = await connect();
       const told: string[] = [];
@@ -332,7 +333,7 @@ describe('RESP server', () => {
       server.dispatch.answer('wait');
     });
 
-    it('begins nothing for a client that has gone while the process stood still', async () => {
+    it('drops the requests of a client that disconnected during a process pause', async () => {
       await start();
       const [gone, waiting] = [await connect(), await connect()];
       server.time.standStill(60_000);
@@ -346,7 +347,7 @@ describe('RESP server', () => {
       expect(await waiting.nextReplies(1)).to.deep.equal(['new']);
     });
 
-    it('survives a client that goes away before its reply', async () => {
+    it('keeps serving when a client disconnects before its reply is sent', async () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\n');
@@ -358,7 +359,7 @@ describe('RESP server', () => {
     });
 
     for (const line of ['POST / HTTP/1.1', 'post x', 'Host: example.com', 'HOST: x']) {
-      it(`closes without an answer on ${JSON.stringify(line)}, and warns`, async () => {
+      it(`closes the connection without replying and logs a warning on ${JSON.stringify(line)}`, async () => {
         await start({ requirepass: 'secret' });
         const client = await connect({ undecoded: true });
         client.send(`${line}\r\nPING\r\n`);
@@ -368,7 +369,7 @@ describe('RESP server', () => {
       });
     }
 
-    it('kills at once, or after the replies', async () => {
+    it('kills a connection either immediately or after its pending replies', async () => {
       await start();
       const first = await connect({ undecoded: true });
       first.send('LATER a\r\n');
@@ -386,7 +387,7 @@ describe('RESP server', () => {
       expect(`${await second.readUntilClosed()}`).to.equal('');
     });
 
-    it('has nothing more to do for one that is killed in the middle of a pipeline', async () => {
+    it('stops scheduling a connection that is killed in the middle of a pipeline', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('PING\r\nCUT\r\nPING\r\n');
@@ -397,7 +398,7 @@ describe('RESP server', () => {
       expect(server.time.turns).to.equal(turns);
     });
 
-    it('cuts a closing connection whose peer takes nothing', async () => {
+    it('drops a closing connection whose client stops reading', async () => {
       await start();
       const client = await connect();
       client.socket.pause();
@@ -415,8 +416,8 @@ describe('RESP server', () => {
     });
   });
 
-  describe('limits', () => {
-    it('starts no more while a slow reader leaves its output, and answers others', async () => {
+  describe('client limits', () => {
+    it('applies backpressure to a slow reader and keeps serving other clients', async () => {
       await start();
       const slow = await connect({ undecoded: true });
       slow.socket.pause();
@@ -434,16 +435,16 @@ describe('RESP server', () => {
       expect(onlyClient().use().outputBytes).to.equal(0);
     });
 
-    /** Larger than what the sockets of both sides hold. */
+    /** Larger than the socket buffers of both sides combined. */
     const pipelineBytes = 20_000_000;
     const pipelines: readonly (readonly [what: string, request: Buffer])[] = [
       ['large requests', encodeRequest('ECHO', 'x'.repeat(5_000_000))],
       ['small requests', encodeRequest('ECHO', 'x'.repeat(1000))],
       ['inline requests', Buffer.from(`ECHO ${'x'.repeat(1000)}\r\n`)],
-      ['requests that wait for each other', encodeRequest('SLOWLY', 'x'.repeat(30_000))],
+      ['exclusive requests', encodeRequest('SLOWLY', 'x'.repeat(30_000))],
     ];
     for (const [what, request] of pipelines) {
-      it(`takes ${what} from clients that write all of them before they read`, async () => {
+      it(`does not deadlock when clients send a whole pipeline of ${what} before reading`, async () => {
         await start();
         const writers = await Promise.all([connect(), connect()]);
         const count = Math.ceil(pipelineBytes / request.length);
@@ -457,7 +458,7 @@ describe('RESP server', () => {
       });
     }
 
-    it('closes a client that reads nothing once its input passes client-query-buffer-limit', async () => {
+    it('disconnects a client that never reads once its input exceeds client-query-buffer-limit', async () => {
       await start({ 'client-query-buffer-limit': '2mb' });
       const client = await connect();
       client.socket.pause();
@@ -467,7 +468,7 @@ describe('RESP server', () => {
       expect(server.registry.count).to.equal(0);
     });
 
-    it('starts as many requests of a pipeline at a time as are answered soon', async () => {
+    it('doubles the pipeline window up to its maximum while requests complete quickly', async () => {
       await start();
       const client = await connect();
       const count = 4 * placesMax;
@@ -488,7 +489,7 @@ describe('RESP server', () => {
       expect((await client.nextReplies(count)).at(-1)).to.equal(`k${count - 1}`);
     });
 
-    it('bounds the input that piles up behind a request that waits', async () => {
+    it('limits the input buffered behind a pending exclusive request', async () => {
       await start();
       const client = await connect();
       client.send('ALONE a\r\n');
@@ -501,7 +502,7 @@ describe('RESP server', () => {
       expect((await client.nextReplies(300_001)).at(-1)).to.equal('PONG');
     });
 
-    it('closes a client whose replies pass the hard output limit', async () => {
+    it('disconnects a client whose output exceeds the hard limit', async () => {
       await start({ 'client-output-buffer-limit': 'normal 5000000 0 0' });
       const client = await connect();
       client.socket.pause();
@@ -510,7 +511,7 @@ describe('RESP server', () => {
       expect(server.registry.count).to.equal(0);
     });
 
-    it('closes a client whose replies stay above the soft output limit', async () => {
+    it('disconnects a client whose output stays above the soft limit', async () => {
       await start({ 'client-output-buffer-limit': 'normal 0 1000000 10' });
       const client = await connect();
       client.socket.pause();
@@ -525,7 +526,7 @@ describe('RESP server', () => {
       expect(server.registry.outputLimitDisconnections).to.equal(1);
     });
 
-    it('cuts a subscriber that reads nothing at the limit of pubsub, not at the normal one', async () => {
+    it('applies the pubsub output limit to a subscriber instead of the normal limit', async () => {
       await start({ 'client-output-buffer-limit': 'normal 1000000 0 0 pubsub 30000000 0 0' });
       const client = await connect();
       client.socket.pause();
@@ -543,7 +544,7 @@ describe('RESP server', () => {
       expect(subscriber.session.isGone).to.equal(true);
     });
 
-    it('closes a client whose request passes client-query-buffer-limit', async () => {
+    it('disconnects a client whose request exceeds client-query-buffer-limit', async () => {
       await start({ 'client-query-buffer-limit': '1mb' });
       const client = await connect();
       client.send(encodeRequest('ECHO', Buffer.alloc(2 * 1024 * 1024)));
@@ -551,7 +552,7 @@ describe('RESP server', () => {
       expect(server.registry.queryLimitDisconnections).to.equal(1);
     });
 
-    it('gives a long pipeline its share of a turn, so that others are answered meanwhile', async () => {
+    it('serves other clients while a long pipeline is running', async () => {
       await start();
       const greedy = await connect();
       const other = await connect();
@@ -564,7 +565,7 @@ describe('RESP server', () => {
       await all;
     });
 
-    it('closes an idle client after timeout seconds, not one that waits for a reply', async () => {
+    it('disconnects an idle client after the timeout, unless it is waiting for a reply', async () => {
       await start({ timeout: '5' });
       const idle = await connect({ undecoded: true });
       const waiting = await connect();
@@ -579,7 +580,7 @@ describe('RESP server', () => {
       expect(await waiting.next()).to.equal('a');
     });
 
-    it('counts the idle time of a client from its last answer or message on', async () => {
+    it("measures a client's idle time from its last reply or push message", async () => {
       await start({ timeout: '5' });
       const client = await connect();
       const next = client.command('LATER', 'a');
@@ -601,7 +602,7 @@ describe('RESP server', () => {
       expect(server.registry.count).to.equal(0);
     });
 
-    it('answers -UNCERTAIN, or closes the connection with close-on-uncertain', async () => {
+    it('replies -UNCERTAIN by default and disconnects instead when close-on-uncertain is set', async () => {
       await start();
       const uncertain = new ErrorReply('UNCERTAIN the link broke');
       const client = await connect({ undecoded: true });
@@ -614,7 +615,7 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal('-UNCERTAIN the link broke\r\n');
     });
 
-    it('refuses the client beyond maxclients, and lets one in when another has gone', async () => {
+    it('rejects clients beyond maxclients until a connected client leaves', async () => {
       await start({ maxclients: '1' });
       const first = await connect();
       expect(await first.command('PING')).to.equal('PONG');
@@ -628,17 +629,17 @@ describe('RESP server', () => {
       expect(await (await connect()).command('PING')).to.equal('PONG');
     });
 
-    it('says in protected mode how to get in', () => {
+    it('uses a single-line DENIED error for protected mode', () => {
       server = new TestServer();
       expect(protectedMode).to.match(/^DENIED Redis is running in protected mode/);
       expect(protectedMode).not.to.match(/[\r\n]/);
     });
   });
 
-  describe('strangers', () => {
+  describe('unauthenticated clients', () => {
     const locked = { requirepass: 'secret' };
 
-    it('may send little before they authenticate, and anything afterwards', async () => {
+    it('rejects large arguments before authentication and accepts them afterwards', async () => {
       await start(locked);
       const client = await connect({ undecoded: true });
       client.send(encodeRequest('ECHO', Buffer.alloc(20_000)));
@@ -652,7 +653,7 @@ describe('RESP server', () => {
       expect(await friend.nextReplies(2)).to.deep.equal(['OK', 'x'.repeat(20_000)]);
     });
 
-    it('cannot make the server hold output for them', async () => {
+    it('buffers only a small amount of output for an unauthenticated client', async () => {
       await start(locked);
       const client = await connect();
       client.socket.pause();
@@ -666,7 +667,7 @@ describe('RESP server', () => {
       expect(onlyClient().use().outputBytes).to.be.below(2 * strangerOutputPauseBytes);
     });
 
-    it('are cut when they have not authenticated in time', async () => {
+    it('disconnects a client that does not authenticate in time', async () => {
       await start(locked);
       const stranger = await connect({ undecoded: true });
       const friend = await connect();
@@ -680,7 +681,7 @@ describe('RESP server', () => {
       expect(await friend.command('PING')).to.equal('PONG');
     });
 
-    it('are friends once the password is taken away; friends stay friends when one is set', async () => {
+    it('authenticates open connections when requirepass is cleared, and keeps them so when it is set', async () => {
       await start(locked);
       await connect();
       await until(() => server.registry.count === 1);
@@ -692,8 +693,8 @@ describe('RESP server', () => {
     });
   });
 
-  describe('life', () => {
-    it('shows its clients with their addresses, oldest first', async () => {
+  describe('server lifecycle', () => {
+    it('lists clients with their addresses, oldest first', async () => {
       await start();
       const first = await connect();
       await first.command('PING');
@@ -708,7 +709,7 @@ describe('RESP server', () => {
       expect(server.registry.bytesWritten).to.equal(2 * '+PONG\r\n'.length);
     });
 
-    it('stops with the answers of what is in flight, and with no new connections', async () => {
+    it('completes in-flight requests and refuses new connections on shutdown', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\nALONE b\r\n');
@@ -724,7 +725,7 @@ describe('RESP server', () => {
       expect(refused).to.include('ECONNREFUSED');
     });
 
-    it('stops without waiting for a command that waits for a key', async () => {
+    it('shuts down without waiting for a command that is blocked on a key', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n');
@@ -736,7 +737,7 @@ describe('RESP server', () => {
       expect(await client.readUntilClosed()).to.have.length.above(0);
     });
 
-    it('stops without an answer that does not come in time', async () => {
+    it('abandons a pending reply when the shutdown timeout expires', async () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n');
@@ -747,7 +748,7 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal('');
     });
 
-    it('says in one line that a port is in use, and listens nowhere then', async () => {
+    it('reports a port that is in use and releases the addresses already bound', async () => {
       server = new TestServer();
       const squatter = createServer().listen(0, '127.0.0.2');
       await once(squatter, 'listening');
@@ -773,7 +774,7 @@ describe('RESP server', () => {
       expect(registry.count).to.equal(0);
     });
 
-    it('listens on several addresses with one port, and tolerates optional ones', async () => {
+    it('listens on several addresses with the same port and skips unavailable optional ones', async () => {
       server = new TestServer();
       const { settings, registry, time, dispatch } = server;
       const both = new RespServer(

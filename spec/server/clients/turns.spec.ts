@@ -5,11 +5,11 @@ import { iterationMs } from '../../../lib/server/clients/limits.ts';
 import { Turns, type TurnTaker } from '../../../lib/server/clients/turns.ts';
 import { silentLog } from '../../support/logs.ts';
 
-/** Three of these use an iteration up. */
+/** Three time slices of this length exhaust the budget of an iteration. */
 const turnMs = iterationMs * 0.4;
 const roundingMs = 1e-9;
 
-/** Event loop and clock by hand: `iterate` ends an iteration. */
+/** A manually driven event loop and clock. `iterate` advances to the next iteration. */
 class Loop {
   nowMs = 0;
   readonly took: string[] = [];
@@ -25,7 +25,10 @@ class Loop {
     });
   }
 
-  /** Takes so long, and asks again so many times. */
+  /**
+   * Creates a fake connection whose time slices last `ms` and that requeues itself `requeues`
+   * times.
+   */
   taker(name: string, ms: number, again = 0): TurnTaker {
     let left = again;
     const taker = {
@@ -46,7 +49,7 @@ class Loop {
     for (const name of names) this.turns.ask(this.taker(name, turnMs));
   }
 
-  /** Those that had a turn since the last call. */
+  /** Returns the names of the connections that have run since the last call. */
   tell(): string {
     return this.took.splice(0).join(' ');
   }
@@ -61,8 +64,8 @@ class Loop {
   }
 }
 
-describe('turns', () => {
-  it('are given at once while the iteration has time left, then in later iterations', () => {
+describe('ConnectionScheduler', () => {
+  it('runs connections immediately until the budget is spent and defers the rest', () => {
     const loop = new Loop();
     loop.ask('a', 'b', 'c', 'd', 'e', 'f', 'g');
     expect(loop.tell()).to.equal('a b c');
@@ -71,7 +74,7 @@ describe('turns', () => {
     expect(loop.isIdle).to.equal(true);
   });
 
-  it('are given behind those that wait, though there would be time', () => {
+  it('does not let a new connection overtake queued ones', () => {
     const loop = new Loop();
     loop.ask('a', 'b', 'c', 'd', 'e', 'f', 'g');
     loop.iterate();
@@ -80,7 +83,7 @@ describe('turns', () => {
     expect(loop.iterate()).to.equal('g late');
   });
 
-  it('count what the queue took against those that come before the next look at it', () => {
+  it('charges queued and newly arriving connections to the same iteration budget', () => {
     const loop = new Loop();
     loop.ask('a', 'b', 'c', 'd', 'e', 'f');
     expect(loop.tell()).to.equal('a b c');
@@ -92,7 +95,7 @@ describe('turns', () => {
     expect(loop.tell()).to.equal('h');
   });
 
-  it('come again in a later iteration for a connection with more to do, the others between', () => {
+  it('requeues a connection that has more work and runs other connections in between', () => {
     const loop = new Loop();
     loop.turns.ask(loop.taker('long', 0, 3));
     loop.turns.ask(loop.taker('short', 0));
@@ -103,7 +106,7 @@ describe('turns', () => {
     expect(loop.isIdle).to.equal(true);
   });
 
-  it('are given to all, in order, and no iteration takes more than its time and one turn', () => {
+  it('runs all connections in order and exceeds the budget by at most one time slice', () => {
     const duration = fc.double({ min: 0, max: turnMs, noNaN: true });
     const rounds = fc.array(fc.array(duration, { maxLength: 30 }), { maxLength: 10 });
     fc.assert(

@@ -1,11 +1,11 @@
-/** Configuration files in a directory of their own, for specs. */
+/** Test helpers that write configuration files to a temporary directory. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 
-/** What `use` answers; the files are gone afterwards. */
+/** Creates the files, returns the result of `use`, and removes the files afterwards. */
 export function withFiles<T>(
   files: Readonly<Record<string, string | Buffer>>,
   use: (directory: string) => T,
@@ -19,7 +19,7 @@ export function withFiles<T>(
   }
 }
 
-/** A file of this text, read as the server does. */
+/** Loads `text` as a configuration file, the same way the server does. */
 export function configured(text: string | Buffer): Config {
   return withFiles({ 'x.conf': text }, (directory) => {
     const config = new Config();

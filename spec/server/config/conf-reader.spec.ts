@@ -14,8 +14,8 @@ function read(...paths: readonly string[]): Config {
   return config;
 }
 
-describe('a configuration file', () => {
-  it('is refused with file and line of a directive that cannot be read', () => {
+describe('ConfReader', () => {
+  it('reports the file and line of an invalid directive', () => {
     const bad: [string, RegExp][] = [
       ['port 1\n\nnonsense 3', /x\.conf:3: unknown directive 'nonsense'$/],
       ['port 70000', /x\.conf:1: bad value for 'port': .* between 0 and 65535/],
@@ -34,7 +34,7 @@ describe('a configuration file', () => {
     }
   });
 
-  it('is refused once, with all that is wrong in it and what to do instead', () => {
+  it('reports all configuration errors in one message, with advice for unsupported directives', () => {
     const text = 'maxmemory 2gb\nport x\nhz 10\nloadmodule a.so\nloadmodule b.so\nreplicaof h 1';
     expect(() => configured(text))
       .to.throw(ConfigError)
@@ -47,14 +47,14 @@ describe('a configuration file', () => {
       .and.matches(/x\.conf:6: 'replicaof h' is not kept here: .*seeds/);
   });
 
-  it('takes no limit in every unit', () => {
+  it('accepts a maxmemory-clients of zero in any unit', () => {
     for (const none of ['0', '0%', '0mb']) {
       expect(configured(`maxmemory-clients ${none}`).text('maxmemory-clients')).to.equal('0');
     }
     expect(() => configured('maxmemory-clients 5%')).to.throw(ConfigError);
   });
 
-  it('may say what a later line takes back', () => {
+  it('accepts an unsupported value if a later line overrides it', () => {
     expect(configured('maxmemory 2gb\nmaxmemory 0').text('maxmemory')).to.equal('0');
     const reader = new ConfReader();
     reader.directive('slaveof', ['10.0.0.1', '6379'], 'x.conf:1');
@@ -62,7 +62,7 @@ describe('a configuration file', () => {
     expect(() => reader.apply(new Config())).to.not.throw();
   });
 
-  it('names users, the last line of each counts, and does not keep their passwords', () => {
+  it('validates user lines, keeps the last line per user and never exposes passwords', () => {
     const text =
       'user app on\nuser app on ">a secret" ~* (+get ~b) +@all\n' +
       'USER default on nopass ~* &* +@all';
@@ -83,7 +83,7 @@ describe('a configuration file', () => {
     }
   });
 
-  it('has words, quotes and escapes as in Redis, and they are bytes', () => {
+  it('parses quotes and escapes as Redis does and preserves arbitrary bytes', () => {
     const text = [
       '# comment',
       'bind 127.0.0.1 ::1',
@@ -115,7 +115,7 @@ describe('a configuration file', () => {
     }
   });
 
-  it('may be saved in any of the ways of editors and systems', () => {
+  it('reads UTF-8 and UTF-16 files with any line ending, with or without a byte-order mark', () => {
     const text = 'timeout 9\nrequirepass "é"\n\nmaxclients 7\n';
     const bigEndian = Buffer.from(`\ufeff${text}`, 'utf16le').swap16();
     const ways: Readonly<Record<string, string | Buffer>> = {
@@ -137,7 +137,7 @@ describe('a configuration file', () => {
     }
   });
 
-  it('includes others where it says so: relative to the working directory, also by a pattern', () => {
+  it('expands includes in place, with support for relative paths and glob patterns', () => {
     const files = {
       'x.conf': '',
       'b.part': 'timeout 2\nmaxclients 2',

@@ -13,8 +13,8 @@ import { unkeptDirectives } from '../../../lib/server/config/redis-directives.ts
 import { root } from '../../support/root.ts';
 import { configured } from './conf-file.ts';
 
-describe('config', () => {
-  it('takes several words of a directive also as one, as a shell hands over what is quoted', () => {
+describe('Config', () => {
+  it('accepts a multi-word value that is passed as one quoted argument', () => {
     const config = new Config();
     config.give('quorum', ['2 1 1']);
     config.give('quorum-db', ['3 1 2']);
@@ -27,11 +27,11 @@ describe('config', () => {
     expect(() => config.give('quorum', ['2 1'])).to.throw(/bad value for 'quorum'/);
   });
 
-  it('takes no empty dir, which a variable that is not set would make the working directory', () => {
+  it('rejects an empty dir instead of using the working directory', () => {
     expect(() => new Config().give('dir', [''])).to.throw(/'dir': argument must be the path/);
   });
 
-  it('adds up the lines of a directive that speaks of several things', () => {
+  it('merges repeated lines of a cumulative directive', () => {
     const config = configured(
       'quorum-db 1 1 1\nquorum-db 2 2 2\nquorum-db 1 3 3\nclient-output-buffer-limit normal 1mb 0 0',
     );
@@ -39,13 +39,13 @@ describe('config', () => {
     expect(config.text('client-output-buffer-limit')).to.match(/^normal 1048576 0 0 slave /);
   });
 
-  it('has one row for every name', () => {
+  it('has unique directive names and aliases', () => {
     const names = allDirectives.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
     expect(names.filter((name, at) => names.indexOf(name) !== at)).to.deep.equal([]);
     for (const { name } of allDirectives) expect(name).to.match(/^[a-z][a-z\d-]+$/);
   });
 
-  it('takes the default of every directive in a file, and shows it again', () => {
+  it('accepts and round-trips the default value of every directive', () => {
     for (const row of allDirectives.filter(({ startOnly }) => !startOnly)) {
       const config = new Config();
       config.give(row.name, row.group === undefined ? [row.default] : row.default.split(' '));
@@ -53,7 +53,7 @@ describe('config', () => {
     }
   });
 
-  it('knows what Redis 8, Valkey 9 and KeyDB have beside the directives of Redis 7', () => {
+  it('recognizes directives from Redis 8, Valkey 9 and KeyDB', () => {
     const newer = [
       'aof-load-corrupt-tail-max-size 1mb',
       'cluster-databases 1',
@@ -70,7 +70,7 @@ describe('config', () => {
     expect(() => configured('active-replica yes')).to.throw(/every node of a ring takes writes/);
   });
 
-  it('takes the value that promises nothing where a promise is not kept, and no other', () => {
+  it('rejects non-default values of unsupported directives', () => {
     for (const { name, startOnly, instead } of unkeptDirectives) {
       const value = ['1', '16', 'yes', 'x'].find((text) => {
         try {
@@ -87,7 +87,7 @@ describe('config', () => {
     }
   });
 
-  it('answers under the older names of Redis too, and by what is true here', () => {
+  it('resolves legacy Redis directive names and reports effective values', () => {
     const config = configured(
       'slaveof no one\nhash-max-ziplist-entries 64\nappendonly no\ncluster-announce-ip 10.0.0.1',
     );
@@ -99,7 +99,7 @@ describe('config', () => {
     expect(config.givenWithoutEffect).to.deep.equal(['appendonly']);
   });
 
-  it('lets CONFIG SET of what has no effect say all of it', () => {
+  it('replaces all save rules on CONFIG SET instead of merging them', () => {
     const config = configured('save 900 1\nsave 300 10');
     expect(config.text('save')).to.equal('900 1 300 10');
     config.set([['save', '60 5']]);
@@ -107,7 +107,7 @@ describe('config', () => {
     expect(configured('save 900 1\nsave ""').text('save')).to.equal('');
   });
 
-  it('knows R and W by database, and refuses those that the ring has no room for', () => {
+  it('parses quorum-db and rejects unknown databases and quorums above N', () => {
     const config = configured('quorum-db 1 1 3\nquorum-db 4 2 2');
     expect([...databaseQuorums(config)]).to.deep.equal([
       [1, { r: 1, w: 3 }],
@@ -124,7 +124,7 @@ describe('config', () => {
     }
   });
 
-  it('lets the command line win over the file', () => {
+  it('gives command-line directives precedence over the file', () => {
     const line = parseCommandLine(['x.conf', '--port', '7000', '--bind', '127.0.0.1', '::1']);
     expect(line.file).to.equal('x.conf');
     const config = configured('port 6000');
@@ -133,7 +133,7 @@ describe('config', () => {
     expect(config.text('bind')).to.equal('127.0.0.1 ::1');
   });
 
-  it('reads a line of a file in one argument, and takes a password that looks like an option', () => {
+  it('accepts a directive and its values in one argument, and a password that looks like a flag', () => {
     const given = (...args: readonly string[]) => parseCommandLine(args).given;
     expect(given('--requirepass "a b"', '--save 60 1')).to.deep.equal([
       ['requirepass', ['a b']],
@@ -143,13 +143,13 @@ describe('config', () => {
     expect(() => given('--requirepass "a')).to.throw(ConfigError, 'behind --requirepass');
   });
 
-  it('refuses more than one file', () => {
+  it('rejects more than one configuration file on the command line', () => {
     expect(() => parseCommandLine(['a.conf', 'b.conf'])).to.throw(ConfigError, "'b.conf'");
     expect(parseCommandLine(['--help']).help).to.equal(true);
     expect(parseCommandLine(['-v']).version).to.equal(true);
   });
 
-  it('changes all of a CONFIG SET or nothing, and tells who listens', () => {
+  it('applies CONFIG SET atomically and notifies listeners', () => {
     const config = new Config();
     let told = 0;
     config.onChange('maxclients', () => {
@@ -186,12 +186,12 @@ describe('config', () => {
     expect([config.number('maxclients'), told]).to.deep.equal([5, 1]);
   });
 
-  it('lets the longest value through the output limit', () => {
+  it('has a default hard output limit above the maximum value size', () => {
     const [, hardBytes] = new Config().text('client-output-buffer-limit').split(' ');
     expect(Number(hardBytes)).to.be.above(new Config().number('proto-max-bulk-len'));
   });
 
-  it('is documented whole in conf/redynamo.conf, with the defaults in force', () => {
+  it('documents every directive and its default in conf/redynamo.conf', () => {
     const file = join(root, 'conf', 'redynamo.conf');
     const text = readFileSync(file, 'utf8');
     const config = configured(text);

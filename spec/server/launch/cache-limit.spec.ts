@@ -11,7 +11,7 @@ describe('the default cache-bytes in a container', () => {
     [512, 160],
     [1024, 256],
   ] as const) {
-    it(`is ${expected} MB of ${memory} MB, which leaves room for collections`, () => {
+    it(`sets the cache to ${expected} MB with ${memory} MB of memory, leaving space for collections`, () => {
       const config = new Config();
       fitCache(config, memory * megabyte, silentLog);
       expect(config.number('cache-bytes')).to.equal(expected * megabyte);

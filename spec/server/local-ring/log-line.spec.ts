@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { LineSplitter, readableLine } from '../../../lib/server/local-ring/log-line.ts';
 
-describe('log of a local ring', () => {
-  it('shows time, level, node, message and fields of a line', () => {
+describe('local ring log formatting', () => {
+  it('prints the time, level, node, message and fields of a log entry', () => {
     const entry = {
       level: 'notice',
       time: '2026-11-20T12:34:56.789Z',
@@ -19,7 +19,7 @@ describe('log of a local ring', () => {
     );
   });
 
-  it('shows what is no entry as it is, under the same columns', () => {
+  it('prints non-JSON lines unchanged and aligned with the other columns', () => {
     for (const line of ['redynamo: the port is in use', '{broken', '']) {
       const shown = readableLine('n1', line);
       expect(shown.slice(21)).to.equal(`n1  ${line}`);
@@ -27,7 +27,7 @@ describe('log of a local ring', () => {
     }
   });
 
-  it('shows any entry in one line', () => {
+  it('formats arbitrary field values on a single line', () => {
     fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (entry) => {
         const shown = readableLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
@@ -36,7 +36,7 @@ describe('log of a local ring', () => {
     );
   });
 
-  it('puts lines together wherever chunks break', () => {
+  it('reassembles lines regardless of chunk boundaries', () => {
     const lines = fc.array(fc.string().map((text) => text.replaceAll('\n', ' ')));
     fc.assert(
       fc.property(lines, fc.array(fc.nat()), (expected, cuts) => {
@@ -54,7 +54,7 @@ describe('log of a local ring', () => {
     );
   });
 
-  it('gives out a last line that has no end', () => {
+  it('emits a final line that has no trailing newline', () => {
     const found: string[] = [];
     const splitter = new LineSplitter((line) => found.push(line));
     splitter.take('a\nb');

@@ -13,15 +13,15 @@ function plan(...args: readonly string[]): ClusterPlan {
   return found as ClusterPlan;
 }
 
-/** As the node itself will read its command line. */
+/** Parses a command line the same way the node will. */
 function configOf(args: readonly string[] | undefined): Config {
   const config = new Config();
   for (const [name, values] of parseCommandLine(args ?? []).given) config.give(name, values);
   return config;
 }
 
-describe('plan of a local ring', () => {
-  it('gives each node its name, ports and directory, and the founder the founding', () => {
+describe('local ring planning', () => {
+  it('assigns each node a name, ports and a directory, and bootstraps from the first node', () => {
     const { nodes, seeds } = plan('3');
     expect(seeds).to.equal('127.0.0.1:17001,127.0.0.1:17002,127.0.0.1:17003');
     expect(nodes.map(({ args, ...facts }) => facts)).to.deep.equal([
@@ -41,7 +41,7 @@ describe('plan of a local ring', () => {
     }
   });
 
-  it('hands every other directive to all nodes', () => {
+  it('passes additional directives to every node', () => {
     const { nodes } = plan('2', '--quorum', '2', '1', '1', '--appendfsync', 'always');
     for (const { args } of nodes) {
       expect(configOf(args).text('quorum')).to.equal('2 1 1');
@@ -49,14 +49,14 @@ describe('plan of a local ring', () => {
     }
   });
 
-  it('takes several words in one pair of quotes, and leaves a word with a space whole', () => {
+  it('accepts a quoted multi-word value and keeps a password with a space intact', () => {
     const { nodes, password } = plan('2', '--quorum', '2 1 1', '--requirepass', 'a b');
     expect(configOf(nodes[1]?.args).text('quorum')).to.equal('2 1 1');
     expect(configOf(nodes[1]?.args).text('requirepass')).to.equal('a b');
     expect(password).to.equal('a b');
   });
 
-  it('counts ports from --port and puts directories below --dir', () => {
+  it('numbers ports from --port and places node directories under --dir', () => {
     const { nodes, dir } = plan('2', '--port', '8001', '--dir', '/tmp/ring');
     expect(dir).to.equal('/tmp/ring');
     expect(nodes.map(({ port, peerPort, dir: own }) => [port, peerPort, own])).to.deep.equal([
@@ -65,17 +65,17 @@ describe('plan of a local ring', () => {
     ]);
   });
 
-  it('founds a ring of one without seeds', () => {
+  it('starts a single-node ring without seeds or bootstrap', () => {
     const config = configOf(plan('1').nodes[0]?.args);
     expect(config.isGiven('seeds')).to.equal(false);
     expect(config.isGiven('bootstrap')).to.equal(false);
   });
 
-  it('is undefined where the usage is asked for', () => {
+  it('returns no plan when --help is passed', () => {
     expect(planCluster(['--help'])).to.equal(undefined);
   });
 
-  it('refuses what no ring can be made of, in one line', () => {
+  it('rejects invalid arguments with a one-line error', () => {
     const refused: readonly (readonly [readonly string[], string])[] = [
       [[], 'how many nodes?'],
       [['0'], 'between 1 and 50'],
@@ -95,7 +95,7 @@ describe('plan of a local ring', () => {
     }
   });
 
-  it('goes on with the nodes that are there, lets new ones join, and leaves none out', () => {
+  it('allows adding nodes to an existing local ring but not omitting a member', () => {
     const three = plan('3');
     expect(faultOfDirectories(three, [])).to.equal(undefined);
     expect(faultOfDirectories(three, ['n3', 'n1', 'n2'])).to.equal(undefined);

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
 
-describe('histogram buckets', () => {
-  it('count the durations up to and including their bound, even beyond 32 bits', () => {
+describe('latency histogram buckets', () => {
+  it('counts durations up to and including each bucket bound, even beyond 32 bits', () => {
     const samplesUs = [0, 1, 2, 3, 1024, 1025, 48_000, 2 ** 30 + 1000, 2 ** 32 + 1000];
     const durations = new Durations();
     for (const us of samplesUs) durations.add(us / 1000);

@@ -3,7 +3,7 @@ import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
 import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
 
 describe('error statistics', () => {
-  it('count outages separately after scripts have filled the table of codes', () => {
+  it('counts outage errors separately after scripts have filled the error code table', () => {
     const statistics = new Statistics();
     for (let index = 0; index < 200; index += 1) {
       statistics.answeredError(new ErrorReply(`CUSTOM${index} from a script`));

@@ -14,7 +14,10 @@ export async function httpGet(
   return { status: response.statusCode, text: chunks.join('') };
 }
 
-/** Values by series, without the common prefix: `keys{db="0"}`. */
+/**
+ * Scrapes `/metrics` and returns the values by series name without the prefix, such as
+ * `keys{db="0"}`.
+ */
 export async function scrape(port: number): Promise<Record<string, number>> {
   const { status, text } = await httpGet(port, '/metrics');
   expect(status).to.equal(200);

@@ -100,7 +100,7 @@ describe('Prometheus metrics', () => {
     await child?.kill('SIGKILL');
   });
 
-  it('give every command the same histogram buckets', async () => {
+  it('exports the same histogram buckets for every command', async () => {
     const series = Object.keys(await scrape(http));
     const bounds = [...Array.from({ length: 31 }, (_, power) => 2 ** power / 1e6), '+Inf'];
     for (const command of ['get', 'save', 'strlen']) {
@@ -111,12 +111,12 @@ describe('Prometheus metrics', () => {
     }
   });
 
-  it('keep the names and types of earlier releases', async () => {
+  it('keeps the metric names and types of earlier releases', async () => {
     const { text } = await httpGet(http, '/metrics');
     expect(released.filter((line) => !text.includes(`# TYPE ${line}\n`))).to.deep.equal([]);
   });
 
-  it('cover every numeric INFO field, but no text that looks like a number', async () => {
+  it('exports every numeric INFO field, but no text field that looks like a number', async () => {
     const info = String(await client.command('INFO'));
     const metrics = await scrape(http);
     const fields = [...info.matchAll(/^(\w+):-?[\d.]+\r$/gm)].map(([, name = '']) => name);
@@ -127,7 +127,7 @@ describe('Prometheus metrics', () => {
     ]);
   });
 
-  it('have a value for every row of the table', async () => {
+  it('exports a value for every row of the metric table', async () => {
     const { text } = await httpGet(http, '/metrics');
     const names = [...metricGroups.flatMap(({ metrics }) => metrics), ...legacyMetrics].map(
       ({ name }) => name,
@@ -137,7 +137,7 @@ describe('Prometheus metrics', () => {
     expect(text).not.to.match(/ nan$/im);
   });
 
-  it('use counters, labels and base units', async () => {
+  it('exports metrics as labelled counters and in base units', async () => {
     const metrics = await scrape(http);
     expect(metrics).to.include({
       'keys{db="0"}': 1,
@@ -152,20 +152,20 @@ describe('Prometheus metrics', () => {
     });
   });
 
-  it('report the expiry of the certificate in use', async () => {
+  it('reports the expiry time of the TLS certificate in use', async () => {
     const { validTo } = new X509Certificate(readFileSync(certificate('server.crt')));
     const expiry = Date.parse(validTo) / 1000;
     expect(await scrape(http)).to.include({ tls_certificate_expiry_timestamp_seconds: expiry });
   });
 
-  it('include every metric that the example alerts use', async () => {
+  it('exports every metric that the example alerts use', async () => {
     const { text } = await httpGet(http, '/metrics');
     const used = readFileSync(rulesFile, 'utf8').match(/redynamo_\w+/g);
     expect(used?.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(text))).to.deep.equal([]);
   });
 
   describeWith('promtool', 'checked by promtool', () => {
-    it('have no findings except for legacy names', async () => {
+    it("passes promtool's metric checks, except for legacy names", async () => {
       const { text } = await httpGet(http, '/metrics');
       const { stderr } = await run('promtool', ['check', 'metrics'], text);
       const isLegacy = (name = ''): boolean =>
@@ -178,12 +178,12 @@ describe('Prometheus metrics', () => {
       ).to.deep.equal([]);
     });
 
-    it('come with valid alerting rules', async () => {
+    it('ships valid alerting rules', async () => {
       const { code, stderr } = await run('promtool', ['check', 'rules', rulesFile]);
       expect(code, stderr).to.equal(0);
     });
 
-    it('raise no alert on a healthy node, and the matching alert for each fault', async () => {
+    it('raises no alert on a healthy node, and the matching alert for each fault', async () => {
       const metrics = Object.entries({ ...(await scrape(http)), disk_free_bytes: 1e11 });
       const healthy = Object.fromEntries(metrics.map(([name, value]) => [name, `${value}x30`]));
       const tests = [

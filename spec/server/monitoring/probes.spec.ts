@@ -60,7 +60,7 @@ async function command({ port }: Server, ...args: readonly (string | number)[]):
   return String(reply);
 }
 
-/** Of /livez, /readyz, /health and /metrics. */
+/** Returns the HTTP status codes of /livez, /readyz, /health and /metrics. */
 function statuses({ http }: Server, localAddress = '127.0.0.1'): Promise<number[]> {
   const paths = ['/livez', '/readyz', '/health', '/metrics'];
   return Promise.all(
@@ -99,7 +99,7 @@ function healthCheck({ socket }: Server): Promise<Exit> {
 describe('HTTP probes', () => {
   afterEach(killAll);
 
-  it('admit other machines whenever the client port does', async () => {
+  it('serves remote probes whenever the client port admits remote clients', async () => {
     const server = await start(['--requirepass', 'secret']);
     const client = await RawClient.connect(server.port);
     await client.command('AUTH', 'secret');
@@ -116,7 +116,7 @@ describe('HTTP probes', () => {
     ]);
   });
 
-  it('report a node that waits for its ring as alive but not ready', async () => {
+  it('reports a node that is waiting for its ring as alive but not ready', async () => {
     const server = await spawn(['--seeds', `127.0.0.1:${await freePorts(1)}`]);
     await untilStatus(server, '/livez', 200);
     expect(await statuses(server)).to.deep.equal([200, 503, 503, 200]);
@@ -124,7 +124,7 @@ describe('HTTP probes', () => {
     expect(await healthCheck(server)).to.include({ code: 1, stdout: 'not ready: starting\n' });
   });
 
-  it('do not wait for a stalled peer', async () => {
+  it('responds to probes without waiting for a stalled peer', async () => {
     const [server, peer] = await startPair(
       '--peer-silence-ms',
       '60000',
@@ -144,7 +144,7 @@ describe('HTTP probes', () => {
     expect(metrics).to.include({ db0_keys: 1 });
   });
 
-  it('report readiness again after DYN.RING JOIN has restarted the node', async () => {
+  it('reports readiness again after DYN.RING JOIN has restarted the node', async () => {
     const [server, seed] = await Promise.all([start([]), start([])]);
     const reply = await command(
       server,
@@ -161,7 +161,7 @@ describe('HTTP probes', () => {
     );
   });
 
-  it('accept HEAD, a query and a trailing slash, and reject other methods', async () => {
+  it('accepts HEAD, a query string and a trailing slash, and rejects other methods', async () => {
     const { http } = await start([]);
     expect(await httpGet(http, '/readyz/?verbose')).to.deep.equal({ status: 200, text: 'ready\n' });
     expect(await httpGet(http, '/livez', { method: 'HEAD' })).to.include({ status: 200, text: '' });

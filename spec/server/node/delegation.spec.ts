@@ -5,14 +5,14 @@ import { PeerError, type PeerErrorCode } from '../../../lib/cluster/transport/tr
 import { Delegation } from '../../../lib/server/node/delegation.ts';
 import { idOf, SmallWorld } from '../../replication/coordinator/small-world.ts';
 
-describe('a batch that another node should run', () => {
+describe('forwarding a command batch', () => {
   let world: SmallWorld;
   before(async () => {
     world = await SmallWorld.of(1, 'abc');
   });
   after(() => world.end());
 
-  /** What the client is told when the call fails so. */
+  /** Returns the error that the client receives when the peer call fails with `code`. */
   async function told(code: PeerErrorCode, message?: string): Promise<string> {
     const { parts } = world.node('a');
     const call = (): Deferred<Buffer> => {
@@ -29,17 +29,17 @@ describe('a batch that another node should run', () => {
     }
   }
 
-  it('has certainly not run if it was never sent', async () => {
+  it('reports CLUSTERDOWN when the batch was never sent', async () => {
     expect(await told('unreachable')).to.match(/^CLUSTERDOWN /);
     expect(await told('overloaded')).to.match(/^CLUSTERDOWN /);
   });
 
-  it('may have run if the answer is missing', async () => {
+  it('reports UNCERTAIN when the batch was sent but no reply arrived', async () => {
     expect(await told('lost')).to.match(/^UNCERTAIN /);
     expect(await told('timeout')).to.match(/^UNCERTAIN /);
   });
 
-  it('is refused in the words of that node', async () => {
+  it('relays the error of a peer that rejects the batch', async () => {
     expect(await told('refused', 'CLUSTERDOWN it fills itself')).to.equal(
       'CLUSTERDOWN it fills itself',
     );

@@ -18,7 +18,7 @@ describe('the address that a node announces', () => {
     ['localhost db1.example', 'db1.example'],
   ];
   for (const [bind, host] of cases) {
-    it(`is ${host || 'the one by which others reach it'} with bind ${bind}`, () => {
+    it(`announces ${host || 'no fixed address'} with bind ${bind}`, () => {
       expect(announcedHost(bind.split(' '))).to.equal(host);
     });
   }

@@ -25,7 +25,7 @@ function refusalsOf(state: State): Refusals {
   });
 }
 
-/** What a peer is given, of the three things that it may ask for. */
+/** Returns the services (read, keep, coordinate) that a node in this state provides to the peer. */
 function given(state: State, from = 'member'): string {
   const services: readonly Service[] = ['read', 'keep', 'coordinate'];
   const refusals = refusalsOf(state);
@@ -40,27 +40,35 @@ function given(state: State, from = 'member'): string {
   return services.filter(isGiven).join(' ');
 }
 
-describe('what a node refuses', () => {
+describe('ServingGuard', () => {
   const table: readonly (readonly [title: string, state: State, given: string])[] = [
-    ['nothing, as a rule', {}, 'read keep coordinate'],
-    ['all but reads while two processes run as it', { standing: twin }, 'read'],
-    ['everything once it was removed', { standing: removed }, ''],
-    ['to coordinate writes while its clock is wrong', { clock }, 'read keep'],
-    ['all but copies while it fills itself anew', { isRefilling: true }, 'keep'],
-    ['everything until it has deleted what it held', { isRefilling: true, isEmptying: true }, ''],
-    ['everything to a member with another layout of one version', { isDisputed: true }, ''],
+    ['no peer requests in the normal state', {}, 'read keep coordinate'],
+    [
+      'all peer requests except reads while two processes share its node ID',
+      { standing: twin },
+      'read',
+    ],
+    ['all peer requests after the node was removed', { standing: removed }, ''],
+    ['requests to coordinate writes while its clock is skewed', { clock }, 'read keep'],
+    ['all peer requests except replicated writes while rebuilding', { isRefilling: true }, 'keep'],
+    [
+      'all peer requests until its old data has been wiped',
+      { isRefilling: true, isEmptying: true },
+      '',
+    ],
+    ['all requests from a member with a conflicting layout', { isDisputed: true }, ''],
   ];
   for (const [title, state, services] of table) {
-    it(`is ${title}`, () => {
+    it(`rejects ${title}`, () => {
       expect(given(state)).to.equal(services);
     });
   }
 
-  it('is everything to a stranger', () => {
+  it('rejects all requests from a non-member', () => {
     expect(given({}, 'stranger')).to.equal('');
   });
 
-  it('is told to its clients with the gravest reason', () => {
+  it('reports the most severe reason to clients when several apply', () => {
     const reasonOf = (state: State) => refusalsOf(state).current?.text;
     expect(reasonOf({})).to.equal(undefined);
     expect(reasonOf({ clock, isRefilling: true, standing: twin })).to.equal(twin.text);

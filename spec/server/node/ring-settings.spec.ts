@@ -1,4 +1,4 @@
-/** R and W as the directives have them, within what the ring has. */
+/** Tests how the configured R and W are adjusted to the size of the ring. */
 import { expect } from 'chai';
 import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { firstLayout } from '../../../lib/model/ring/claim.ts';
@@ -6,7 +6,7 @@ import { Config } from '../../../lib/server/config/config.ts';
 import { followSettings, leastW } from '../../../lib/server/node/ring-settings.ts';
 import { alike } from '../../model/ring/arbitraries.ts';
 
-/** A ring with layouts of so many members each, that reads from the first of them. */
+/** A fake ring with one layout for each member count. Reads use the first layout. */
 class Shape {
   readonly #listeners: (() => void)[] = [];
   #counts: readonly number[];
@@ -41,8 +41,8 @@ function configured(...lines: readonly (readonly [string, string])[]): Config {
   return config;
 }
 
-describe('the settings of a ring', () => {
-  it('cap N by the members, R and W by N', () => {
+describe('ring operation settings', () => {
+  it('caps N at the number of members, and R and W at N', () => {
     const shape = new Shape(1);
     const settings = followSettings(configured(), shape.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 1 });
@@ -52,7 +52,7 @@ describe('the settings of a ring', () => {
     expect(settings().quorum(0)).to.include({ n: 3, r: 2, w: 2 });
   });
 
-  it('are a majority of the copies that the ring was founded with, unless they are given', () => {
+  it("defaults R and W to a majority of the ring's N unless quorum is set", () => {
     const five = new Shape(5).view;
     const quorumOf = (config: Config): unknown => {
       const { r, w } = followSettings(config, { ...five, n: 5 }, 5)().quorum(0);
@@ -63,12 +63,12 @@ describe('the settings of a ring', () => {
     expect(leastW(configured(), 2)).to.equal(2);
   });
 
-  it('know the W that a larger ring will want', () => {
+  it('retains the configured W while the ring is too small for it', () => {
     const settings = followSettings(configured(), new Shape(1).view, 3);
     expect(settings().quorum(0)).to.include({ w: 1, wanted: 2 });
   });
 
-  it('want W of the larger layout while the ring grows or shrinks, R of the one read from', () => {
+  it('takes W from the larger layout and R from the read layout during a layout change', () => {
     const shape = new Shape(1, 3);
     const settings = followSettings(configured(), shape.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 2 });
@@ -76,13 +76,13 @@ describe('the settings of a ring', () => {
     expect(settings().quorum(0)).to.include({ n: 3, r: 2, w: 2 });
   });
 
-  it('are those of a database where it has its own', () => {
+  it('applies quorum-db only to the database that it names', () => {
     const settings = followSettings(configured(['quorum-db', '3 1 3']), new Shape(3).view, 3);
     expect(settings().quorum(3)).to.include({ n: 3, r: 1, w: 3 });
     expect(settings().quorum(2)).to.include({ n: 3, r: 2, w: 2 });
   });
 
-  it('let strings grow less far where several nodes hold them', () => {
+  it('lowers the maximum string size when values are replicated', () => {
     const shape = new Shape(1);
     const config = configured();
     const settings = followSettings(config, shape.view, 3);
@@ -93,7 +93,7 @@ describe('the settings of a ring', () => {
     expect(settings().limits.stringBytesMax).to.equal(2 * 1024 * 1024);
   });
 
-  it('are made when something has changed, not with every operation', () => {
+  it('caches the settings until a directive or the ring changes', () => {
     const config = configured();
     const shape = new Shape(3);
     const settings = followSettings(config, shape.view, 3);
@@ -105,7 +105,7 @@ describe('the settings of a ring', () => {
     expect(settings().quorum(0).n).to.equal(2);
   });
 
-  it('know of how many owners each acknowledged write is held, whatever its database', () => {
+  it('computes the lowest W across all databases', () => {
     expect(leastW(configured(), 3)).to.equal(2);
     expect(leastW(configured(['quorum-db', '3 3 1']), 3)).to.equal(1);
     expect(leastW(configured(['quorum', '5 3 4'], ['quorum-db', '1 1 5']), 5)).to.equal(4);

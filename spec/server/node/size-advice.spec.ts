@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { adviceOnSize } from '../../../lib/server/node/size-advice.ts';
 
-describe('advice on the size of a ring', () => {
-  it('tells when a death stops requests, and when keys need a tag to be changed together', () => {
+describe('ring size warnings', () => {
+  it('warns when one failure would break the quorum or multi-key operations need hash tags', () => {
     const copies = { n: 3, r: 2, w: 2 };
     expect(adviceOnSize(1, { n: 1, r: 1, w: 1 })).to.equal(undefined);
     expect(adviceOnSize(2, { n: 2, r: 2, w: 2 })).to.match(/one death stops/);
