@@ -1,14 +1,14 @@
 /**
- * Membership alone, many nodes in one process and in virtual time:
+ * Benchmarks gossip membership with many simulated nodes in one process, in virtual time:
  *
  *   npm run bench:membership [-- --nodes 10,100,1000] [--seed 1]
  *
- *   rest      bytes a node sends and receives per second while nothing happens, heads of frames too
- *   change    from a change of one node's facts until all have it, and the bytes of that per node
- *   kill      from a kill -9 until all others show it down; routing has noticed the broken links
- *   freeze    the same for a process that stands still, which only probes find
- *   accused   healthy nodes that anybody took for suspect, resp. down, in 30 s in which each
- *             twentieth message is lost
+ *   rest      bytes per second that an idle node sends and receives, including frame headers
+ *   change    time for a change to one node's metadata to reach all nodes, and bytes per node
+ *   kill      time from kill -9 until all others report the node down; they see its links break
+ *   freeze    the same for a stalled process, which only probes can detect
+ *   suspected healthy nodes that any node suspected during 30 s of 5% message loss
+ *   down      healthy nodes that any node declared down in the same period
  */
 import {
   entryOf,

@@ -1,4 +1,4 @@
-/** One measurement: a load on one target, and what it cost. */
+/** Runs a workload against one target and measures throughput, latency, CPU time and memory. */
 import type { Generator } from './generator.ts';
 import { Histogram } from './histogram.ts';
 import type { LoadResult, Pace } from './load.ts';
@@ -12,10 +12,13 @@ export interface Measurement {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
-  /** Of the server's processes; like the next NaN where they are not known. */
+  /**
+   * Server CPU time per command. This and `residentBytes` are NaN if the server's process IDs are
+   * unknown.
+   */
   readonly cpuMicros: number;
   readonly residentBytes: number;
-  /** Of the load generator. */
+  /** Load generator CPU time per command. */
   readonly clientMicros: number;
 }
 
@@ -24,7 +27,7 @@ export interface MeterOptions {
   readonly keysCount: number;
 }
 
-/** What has been written to a target. */
+/** The data set that is currently loaded on a target. */
 interface Records {
   readonly count: number;
   readonly valueBytes: number;
@@ -34,8 +37,8 @@ const filling: Workload = { name: 'fill', reads: 0, keys: 'latest' };
 const fillingPace: Pace = { kind: 'closed', pipeline: 16 };
 const fillingSeconds = 3600;
 /**
- * After the first filling. V8 compiles what has run often: a node of a ring needs some ten thousand
- * commands one at a time before it is as fast as it stays, and servers run for months.
+ * Warm-up that runs after the first preload, to measure the steady state of a long-running server.
+ * A ring node needs tens of thousands of unpipelined commands before V8 has optimized it.
  */
 const warming: Workload = { name: 'warm up', reads: 0.5, keys: 'uniform' };
 const warmingPace: Pace = { kind: 'closed', pipeline: 1 };
@@ -53,7 +56,10 @@ export class Meter {
     this.#options = options;
   }
 
-  /** What the load leaves to do counts too, unless the next one follows at once. */
+  /**
+   * Measures one case. CPU time includes deferred work such as compaction, unless `isFollowed`
+   * indicates that the next run starts immediately.
+   */
   async measure(
     target: Target,
     item: Case,
@@ -85,7 +91,7 @@ export class Meter {
     };
   }
 
-  /** Every key has a value of this size. */
+  /** Ensures that every key has a value of the given size. */
   async #filled(target: Target, valueBytes: number): Promise<Records> {
     const known = this.#records.get(target);
     if (known?.valueBytes === valueBytes) return known;
@@ -102,7 +108,10 @@ export class Meter {
     return records;
   }
 
-  /** For a workload with commands of its own, which run for a while before they first count. */
+  /**
+   * Loads the data for a workload with custom commands, and warms them up before their first
+   * measurement.
+   */
   async #stocked(target: Target, item: Case): Promise<Records> {
     const { name, first = [], stock } = item.workload;
     const send = (write: readonly Request[], count: number): Promise<LoadResult> => {

@@ -1,13 +1,19 @@
-/** What the kernel says of processes (Linux); nothing, as NaN, of none. */
+/**
+ * Reads the CPU time and memory of processes from /proc (Linux only). Results are NaN for an empty
+ * process list.
+ */
 import { readFileSync } from 'node:fs';
 
-/** The kernel's clock tick, in which it counts CPU time: 1/100 s on every Linux there is. */
+/** The unit in which the kernel reports CPU time, which is 1/100 s on all Linux systems. */
 const tickMicros = 10_000;
 const calmWindowMs = 100;
 const calmTicks = 2;
 const calmTimeoutMs = 10_000;
 
-/** User and system time so far, with that of children that have ended: Redis forks to rewrite. */
+/**
+ * Returns the total user and system CPU time. Exited children are included, because Redis forks to
+ * rewrite its AOF.
+ */
 export function cpuMicros(pids: readonly number[]): number {
   return total(pids, (pid) => {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -27,7 +33,10 @@ function total(pids: readonly number[], read: (pid: number) => number): number {
   return pids.length === 0 ? Number.NaN : pids.reduce((sum, pid) => sum + read(pid), 0);
 }
 
-/** Waits until they hardly work: what a load leaves behind (compaction) is part of it. */
+/**
+ * Waits until the processes are nearly idle, so that deferred work such as compaction is charged to
+ * the workload that caused it.
+ */
 export async function calm(pids: readonly number[]): Promise<void> {
   const endMs = performance.now() + calmTimeoutMs;
   let before = cpuMicros(pids);

@@ -1,9 +1,9 @@
 /**
- * Where a node's main thread spends its time under load, by the floors of `lib`:
+ * Profiles a node's main thread under load and breaks the time down by component:
  *
  *   npm run bench:profile [-- --seconds 8] [--report]
  *
- * What `base` does counts for its caller. LevelDB's own threads are not in it.
+ * Time spent in `base` is attributed to the caller. LevelDB's background threads are not included.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
@@ -24,7 +24,7 @@ const { values } = parseOptions(import.meta.url, {
 });
 const seconds = Number(values.seconds);
 
-/** As the profiler of V8 writes it. */
+/** The format of a V8 CPU profile. */
 interface Profile {
   readonly nodes: readonly {
     readonly id: number;
@@ -45,8 +45,8 @@ const parts = {
   commands: 'commands',
   coordinator: 'coordination, quorums',
   transport: 'peers: frames',
-  replica: 'records: finding, deciding, encoding',
-  antientropy: 'hash trees',
+  replica: 'records: lookup, execution, encoding',
+  antientropy: 'Merkle trees',
   storage: "batches, LevelDB's interface",
   node: "Node's streams and timers",
   native: 'outside JavaScript: sockets, the event loop',
@@ -132,7 +132,7 @@ async function profilesOf(nodes: number): Promise<typeof columns> {
   }
 }
 
-/** Per command; idle time left out. */
+/** Returns the microseconds per command spent in each component, excluding idle time. */
 function microsOf(profile: Profile, commandsCount: number): ReadonlyMap<Part, number> {
   const byId = new Map(profile.nodes.map((node) => [node.id, node]));
   const partOf = new Map<number, Part | undefined>();
@@ -155,7 +155,7 @@ function microsOf(profile: Profile, commandsCount: number): ReadonlyMap<Part, nu
   return micros;
 }
 
-/** undefined: idle. */
+/** Returns the component that a stack frame belongs to, or undefined for idle time. */
 function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
   const { functionName, url } = frame;
   if (functionName === '(idle)') return undefined;
@@ -166,7 +166,9 @@ function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
   return partOfFolder[folder] ?? caller;
 }
 
-/** The file in `lib` from which a place in the bundle comes; of packages, their own. */
+/**
+ * Maps a position in the bundle to its source file. Frames outside the bundle keep their own URL.
+ */
 function sourceOf({ url, lineNumber, columnNumber }: Profile['nodes'][0]['callFrame']): string {
   if (!url.endsWith('/program.cjs')) return url;
   let map = sourceMaps.get(url);

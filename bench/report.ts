@@ -1,6 +1,6 @@
 /**
- * What was found, as markdown with line charts in `bench/results/`: one file for comparisons, one for
- * commands, one for sustained loads, each replaced by the next of its kind.
+ * Writes benchmark results to `bench/results/` as Markdown with line charts. Comparisons,
+ * per-command results and sustained loads each have one file, which the next run overwrites.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus } from 'node:os';
@@ -23,7 +23,7 @@ import { type Timeline, windowSeconds } from './sustained.ts';
 import { markdownOf, median, type Row } from './table.ts';
 import { paceValue, titleOf } from './workloads.ts';
 
-/** What one target gave, by ascending x. */
+/** The measurements of one target, in ascending order of x. */
 interface Line {
   readonly name: string;
   readonly points: readonly (readonly [x: number, rounds: readonly Measurement[]])[];
@@ -32,10 +32,13 @@ interface Line {
 const directory = join(root, 'bench', 'results');
 const paceLabels: Readonly<Record<Pace['kind'], string>> = {
   closed: 'commands in flight per connection (P)',
-  open: 'commands due per second',
+  open: 'offered load (commands per second)',
 };
 
-/** A chart for every workload and size that was measured at more than one pace. */
+/**
+ * Writes the comparison report, with a chart for each workload and value size that was measured at
+ * several pipeline depths or rates.
+ */
 export function reportComparison(findings: readonly Finding[], options: ComparisonOptions): void {
   const kinds = grouped(findings, ({ item }) => `${item.workload.name} ${item.valueBytes} B`);
   const charts = kinds.flatMap(([title, found]) => {
@@ -58,7 +61,7 @@ export function reportCommands(findings: readonly Finding[], options: Comparison
 }
 
 function howOf({ rounds, seconds, over }: ComparisonOptions): string {
-  return `Medians of ${rounds} rounds of ${seconds} s; x: over ${over}.`;
+  return `Medians of ${rounds} rounds of ${seconds} s; x is the ratio to ${over}.`;
 }
 
 export function reportTimelines(timelines: readonly Timeline[]): void {
@@ -74,11 +77,11 @@ export function reportTimelines(timelines: readonly Timeline[]): void {
   const rows = timelines.map(
     ({ item, name, windows }): Row => [titleOf(item), name, ...figuresOf(windows)],
   );
-  const how = `Medians of the windows of ${windowSeconds} s; the charts show all.`;
+  const how = `Medians over windows of ${windowSeconds} s; the charts show every window.`;
   write('sustained', how, [['case', 'server', ...figureTitles], ...rows], charts);
 }
 
-/** In the order in which their names first appear. */
+/** Groups items by name, in order of first appearance. */
 function grouped<T>(
   items: readonly T[],
   nameOf: (item: T) => string,
@@ -87,7 +90,7 @@ function grouped<T>(
   return names.map((name) => [name, items.filter((item) => nameOf(item) === name)]);
 }
 
-/** A target that does not tell a figure has no line in its panel. */
+/** Builds one panel per metric, omitting targets that have no value for it. */
 function panelsOf(lines: readonly Line[], isLog: boolean): readonly Panel[] {
   return compared.flatMap((column) => {
     const series = lines
@@ -100,7 +103,10 @@ function panelsOf(lines: readonly Line[], isLog: boolean): readonly Panel[] {
   });
 }
 
-/** Nothing measured is 0 but what the clock is too coarse for, and a logarithm has no place for it. */
+/**
+ * Returns the median, or NaN if it is 0. A zero only means that the clock was too coarse, and
+ * cannot be plotted on a log scale.
+ */
 function figureOf({ read }: Column, rounds: readonly Measurement[]): number {
   return median(rounds.map(read)) || Number.NaN;
 }

@@ -1,6 +1,6 @@
 /**
- * Requests as bytes, cheap enough that the servers get the machine: of a command only the digits of
- * the key change.
+ * Encodes benchmark requests from templates, patching only the digits of the key, so that the load
+ * generator leaves most of the CPU to the servers.
  */
 import { encodeRequest } from '../spec/support/raw-client.ts';
 import { type KeyChoice, type KeySpace, type Keys, keyChoices } from './key-choice.ts';
@@ -8,23 +8,25 @@ import { type KeyChoice, type KeySpace, type Keys, keyChoices } from './key-choi
 export type Request = readonly string[];
 
 export interface Traffic extends KeySpace {
-  /** The share of GET; the rest is `write`. */
+  /** The fraction of commands that are GETs. The rest use `write`. */
   readonly reads: number;
   readonly keys: KeyChoice;
   readonly valueBytes: number;
-  /** Requests that count as one command, all with the same `keyNumber`. Left out: a SET. */
+  /**
+   * The requests that make up one write, all with the same `keyNumber`. Defaults to a single SET.
+   */
   readonly write?: readonly Request[];
 }
 
-/** Stands for the number that is drawn. */
+/** Placeholder that is replaced by the chosen key number. */
 export const keyNumber = '#'.repeat(12);
 
-/** `key:000000000000`, as redis-benchmark names it. */
+/** Keys have redis-benchmark's format, `key:000000000000`. */
 const key = `key:${keyNumber}`;
 
 export class RequestWriter {
   writesCount = 0;
-  /** Of each command. */
+  /** Number of replies to expect for each command. */
   readonly repliesCount: number;
   readonly #reads: number;
   readonly #keys: Keys;
@@ -41,7 +43,7 @@ export class RequestWriter {
     this.#write = templateOf(write);
   }
 
-  /** The next `count` commands in one piece. */
+  /** Encodes the next `count` commands into one buffer. */
   next(count: number): Buffer {
     const longest = this.#reads === 1 ? this.#read : this.#write;
     const target = Buffer.allocUnsafe(count * longest.bytes.length);

@@ -1,11 +1,11 @@
 /**
- * How evenly requests spread over nodes (Dynamo 6.2), for the three ways to place keys:
+ * Models the load distribution of the three partitioning strategies in the Dynamo paper (6.2):
  *
- *   1  each node has T random tokens; keys up to a token belong to it and the nodes after it
- *   2  the same tokens, but keys go in equal partitions, as a whole to the tokens after its end
- *   3  equal partitions, and a table of who owns them: a layout
+ *   1  T random tokens per node; a range belongs to the nodes of the tokens that follow it
+ *   2  the same tokens, but equal-sized partitions, assigned to the tokens after their end
+ *   3  equal-sized partitions with an explicit ownership table (a layout)
  *
- * A key has one of 2^20 positions. Every owner of a key serves each request for it.
+ * Each key has one of 2^20 ring positions. Every owner of a key serves every request for it.
  */
 import type { Layout } from '../lib/model/ring/layout.ts';
 import type { SeededRandom } from '../spec/sim/seeded-random.ts';
@@ -17,13 +17,13 @@ export interface Token {
   readonly node: number;
 }
 
-/** Keys from the end of the arc before it up to its own. */
+/** A range of ring positions, from the end of the previous arc up to `end`. */
 export interface Arc {
   readonly end: number;
   readonly owners: readonly number[];
 }
 
-/** In the order of positions. */
+/** Generates random tokens for every node, sorted by position. */
 export function drawTokens(
   random: SeededRandom,
   nodesCount: number,
@@ -61,7 +61,7 @@ export function arcsOfLayout({ owners, partitions, n }: Layout): readonly Arc[] 
   });
 }
 
-/** The next N different nodes, around the ring. */
+/** Returns the next N distinct nodes, walking clockwise from the token at `start`. */
 function ownersFrom(tokens: readonly Token[], start: number, n: number): readonly number[] {
   const owners = new Set<number>();
   for (let at = start; owners.size < n; at += 1) {
@@ -71,7 +71,10 @@ function ownersFrom(tokens: readonly Token[], start: number, n: number): readonl
   return [...owners];
 }
 
-/** Keys at random positions, as popular as given: requests for all before each position. */
+/**
+ * Places keys with the given request counts at random positions. Returns prefix sums: the total
+ * requests for all keys before each position.
+ */
 export function drawRequests(random: SeededRandom, popularity: Float64Array): Float64Array {
   const before = new Float64Array(positionsCount + 1);
   for (const requests of popularity) {
@@ -84,7 +87,10 @@ export function drawRequests(random: SeededRandom, popularity: Float64Array): Fl
   return before;
 }
 
-/** What a node serves on average, as a share of what the busiest one does. */
+/**
+ * Returns the load balancing efficiency: the mean load per node divided by the load of the busiest
+ * node.
+ */
 export function efficiencyOf(
   arcs: readonly Arc[],
   nodesCount: number,

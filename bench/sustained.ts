@@ -1,6 +1,6 @@
 /**
- * One load for minutes, with its figures every 10 s: what a server puts off (compaction, rewriting
- * its log, collecting garbage) is due within the run.
+ * Runs one workload for minutes and reports every 10 s, so that deferred work (compaction, log
+ * rewriting, garbage collection) shows up in the results.
  */
 import { figuresOf, figureTitles, type Match } from './comparison.ts';
 import type { Measurement, Meter } from './meter.ts';
@@ -15,7 +15,7 @@ export interface Timeline {
 
 export const windowSeconds = 10;
 
-/** One after the other. */
+/** Runs each case against each target sequentially. */
 export async function sustain(
   meter: Meter,
   matches: readonly Match[],

@@ -1,4 +1,4 @@
-/** Figures in columns, for the console and as markdown. */
+/** Formats result tables for the console and as Markdown. */
 export type Row = readonly string[];
 
 const firstColumns = 20;

@@ -1,4 +1,7 @@
-/** The servers that are compared: those the bench starts itself, and others that run already. */
+/**
+ * Benchmark targets: servers that the benchmark starts itself, and external servers that are
+ * already running.
+ */
 import { RawClient } from '../spec/support/raw-client.ts';
 import { RingProcess } from '../spec/support/ring-process.ts';
 import { isInstalled, RealRedis, ServerProcess } from '../spec/support/server-process.ts';
@@ -7,23 +10,23 @@ import type { Endpoint } from './load-connection.ts';
 export interface Target {
   readonly name: string;
   readonly endpoints: readonly Endpoint[];
-  /** Processes whose CPU time and memory count. */
+  /** The processes whose CPU time and memory are measured. */
   readonly pids: readonly number[];
   remove(): Promise<void>;
 }
 
 export interface Contender {
   readonly name: string;
-  /** Only with `--full` or `--only`. */
+  /** If true, the target runs only with `--full` or `--only`. */
   readonly isExtra?: boolean;
   start(): Promise<Target>;
 }
 
 const ownHost = '127.0.0.1';
-/** A ring on one machine under full load is slow, not broken. */
+/** A longer request timeout, because a saturated ring on one machine is slow even when healthy. */
 const patience = ['--request-timeout-ms', '10000'];
 
-/** redis-server only where it is installed. */
+/** Returns the built-in targets. Redis is included only if redis-server is installed. */
 export function contenders(nodes: number): readonly Contender[] {
   const own: readonly Contender[] = [
     { name: 'node', start: () => startNode('node') },
@@ -55,7 +58,7 @@ function targetOf(name: string, server: ServerProcess | RealRedis): Target {
   return { name, endpoints, pids: [server.pid], remove: () => server.remove() };
 }
 
-/** The clients are spread over the first `entries` of its nodes. */
+/** Starts a ring. Clients are spread over its first `entries` nodes. */
 async function startRing(name: string, nodes: number, entries = nodes): Promise<Target> {
   const ring = await RingProcess.start({ nodes, directives: patience });
   const endpoints = ring.nodes.slice(0, entries).map(({ host, port }) => ({ host, port }));
@@ -63,8 +66,9 @@ async function startRing(name: string, nodes: number, entries = nodes): Promise<
 }
 
 /**
- * `name=host:port[:pid,...]`: servers and processes in any order, with commas between them. Their
- * records are overwritten; they are not stopped.
+ * Parses an external target, `name=host:port[:pid,...]`, whose endpoints and process IDs are
+ * separated by commas and may come in any order. The benchmark overwrites keys on these servers but
+ * does not stop them.
  */
 export function strangerOf(text: string): Contender {
   const [name = '', list = ''] = text.split(/=(.*)/s);
@@ -82,7 +86,10 @@ export function strangerOf(text: string): Contender {
   return { name, start: async () => ({ name, endpoints, pids, remove: async () => {} }) };
 }
 
-/** The highest 99th percentile of its nodes since they were started; NaN where INFO has none. */
+/**
+ * Returns the highest p99 event-loop delay among the target's nodes since startup, or NaN if INFO
+ * does not report it.
+ */
 export async function eventLoopDelayMs({ endpoints }: Target): Promise<number> {
   const delays = await Promise.all(
     endpoints.map(async ({ host, port }) => {

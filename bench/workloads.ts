@@ -1,23 +1,28 @@
-/** What is measured: workloads, sizes of values, and how the commands follow each other. */
+/**
+ * Benchmark cases: combinations of a workload, a value size, and a pipeline depth or request rate.
+ */
 import { commandWorkloads } from './commands.ts';
 import type { Pace } from './load.ts';
 import type { Request, Traffic } from './request-writer.ts';
 
 export interface Workload extends Pick<Traffic, 'reads' | 'keys' | 'write'> {
   readonly name: string;
-  /** Left out: as `--keys` says. */
+  /** Number of distinct keys. Defaults to `--keys`. */
   readonly keysCount?: number;
-  /** Sent once before each measurement. */
+  /** Requests that are sent once before each measurement. */
   readonly first?: readonly Request[];
-  /** Written after that. */
+  /** Data that is loaded after the `setup` requests. */
   readonly stock?: Stock;
 }
 
 export interface Stock {
-  /** Sent with each number from 0 to below `count`. */
+  /** Requests that are sent once for each key number from 0 to `count` - 1. */
   readonly write: readonly Request[];
   readonly count: number;
-  /** Each command takes one out, so a measurement ends with the last. */
+  /**
+   * True if each command consumes one preloaded item, so the measurement ends after `count`
+   * commands.
+   */
   readonly isUsedUp?: boolean;
 }
 
@@ -30,7 +35,7 @@ export interface Case {
 const set: Workload = { name: 'SET', reads: 0, keys: 'uniform' };
 const get: Workload = { name: 'GET', reads: 1, keys: 'uniform' };
 const setZipfian: Workload = { name: 'SET zipfian', reads: 0, keys: 'zipfian' };
-/** A to D as in YCSB (Cooper et al., SoCC 2010). */
+/** Workloads A to D of YCSB (Cooper et al., SoCC 2010). */
 const a: Workload = { name: 'YCSB A', reads: 0.5, keys: 'zipfian' };
 const b: Workload = { name: 'YCSB B', reads: 0.95, keys: 'zipfian' };
 const c: Workload = { name: 'YCSB C', reads: 1, keys: 'zipfian' };
@@ -44,7 +49,10 @@ const quickCases: readonly Case[] = [
 const allWorkloads = [set, get, setZipfian, a, b, c, d];
 const allSizes = [100, 1024];
 
-/** In the order of their sizes: the records are written anew when that changes. */
+/**
+ * Returns the cases ordered by value size, because the data set is reloaded whenever the size
+ * changes.
+ */
 export function casesFor(isFull: boolean, perSecond?: readonly number[]): readonly Case[] {
   const paces = perSecond?.map(open);
   if (isFull) return casesOf(allWorkloads, allSizes, paces ?? [1, 16, 64].map(closed));
@@ -71,7 +79,7 @@ function open(perSecond: number): Pace {
   return { kind: 'open', perSecond };
 }
 
-/** `YCSB A 100 B P=16`, `GET 1024 B 5000/s`, `LPOP P=1`. */
+/** Formats the title of a case, such as `YCSB A 100 B P=16`, `GET 1024 B 5000/s` or `LPOP P=1`. */
 export function titleOf({ workload, valueBytes, pace }: Case): string {
   const size = workload.write === undefined ? ` ${valueBytes} B` : '';
   return `${workload.name}${size} ${paceName(pace)}`;

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { type Chart, svgOf, ticksOf } from '../../bench/chart.ts';
 
-/** Narrower than any text is drawn. */
+/** A lower bound on the rendered width of a character. */
 const letterWidth = 6;
 const letterHeight = 9;
 
@@ -13,7 +13,7 @@ interface Box {
   readonly bottom: number;
 }
 
-/** Of all texts that are not turned. */
+/** Returns the bounding boxes of all unrotated labels. */
 function textsOf(svg: string): readonly Box[] {
   const found = svg.matchAll(/<text x="(\S+)" y="(\S+)" ([^>]*)>([^<]*)</g);
   return [...found].flatMap(([, x, y, attributes = '', content = '']) => {
@@ -62,8 +62,8 @@ const charts: fc.Arbitrary<Chart> = fc
     };
   });
 
-describe('a chart', () => {
-  it('has round ticks within its ends', () => {
+describe('benchmark charts', () => {
+  it('places axis ticks at round numbers within the range', () => {
     expect(ticksOf(0, 1.05, false)).to.deep.equal([0, 0.2, 0.4, 0.6, 0.8, 1]);
     expect(ticksOf(-3, 61, false)).to.deep.equal([0, 10, 20, 30, 40, 50, 60]);
     expect(ticksOf(7, 120, true)).to.deep.equal([10, 20, 50, 100]);
@@ -71,7 +71,7 @@ describe('a chart', () => {
     expect(ticksOf(30, 45, true)).to.deep.equal([30, 32, 34, 36, 38, 40, 42, 44]);
   });
 
-  it('keeps its texts apart', () => {
+  it('never overlaps chart labels', () => {
     fc.assert(
       fc.property(charts, (chart) => {
         const texts = textsOf(svgOf(chart));
@@ -82,7 +82,7 @@ describe('a chart', () => {
     );
   });
 
-  it('interrupts a line where there is no value, and shows a lone one as a dot', () => {
+  it('breaks a line at missing values and draws an isolated value as a dot', () => {
     const points = [1, 1, Number.NaN, 1, Number.NaN].map((y, x) => [x, y] as const);
     const panels = [{ y: { label: 'y' }, series: [{ name: 'a', points }] }];
     const [, path = ''] =

@@ -14,8 +14,8 @@ function histogramOf(recorded: readonly number[]): Histogram {
   return histogram;
 }
 
-describe('the histogram of the bench', () => {
-  it('gives percentiles as an exact sort does, or up to 1/128 more', () => {
+describe('benchmark latency histogram', () => {
+  it('overestimates percentiles by at most 1/128', () => {
     fc.assert(
       fc.property(values, percents, (recorded, percent) => {
         const sorted = [...recorded].sort((a, b) => a - b);
@@ -27,19 +27,19 @@ describe('the histogram of the bench', () => {
     );
   });
 
-  it('is exact up to 255', () => {
+  it('reports exact percentiles for values up to 255', () => {
     const histogram = histogramOf([0, 1, 127, 128, 255]);
     const found = [20, 40, 60, 80, 100].map((percent) => histogram.percentile(percent));
     expect(found).to.deep.equal([0, 1, 127, 128, 255]);
   });
 
-  it('takes the same memory for any value, and counts those beyond its end as the last', () => {
+  it('uses constant memory and clamps oversized values to the last bucket', () => {
     const histogram = histogramOf([2 ** 31, 2 ** 40]);
     expect(histogram.counts).to.have.length(new Histogram().counts.length);
     expect([histogram.count, histogram.percentile(50)]).to.deep.equal([2, 2 ** 31 - 1]);
   });
 
-  it('has no percentile while it is empty', () => {
+  it('returns NaN for the percentile of an empty histogram', () => {
     expect(new Histogram().percentile(50)).to.be.NaN;
   });
 });

@@ -10,7 +10,7 @@ function chanceOf(seed: number): () => number {
   return () => random.unit();
 }
 
-/** How many of the draws fell on each number, most first. */
+/** Samples `draw` and returns the frequency of each value, most frequent first. */
 function countsOf(draw: () => number): readonly (readonly [number: number, count: number])[] {
   const counts = new Map<number, number>();
   for (let index = 0; index < drawsCount; index += 1) {
@@ -20,9 +20,9 @@ function countsOf(draw: () => number): readonly (readonly [number: number, count
   return [...counts].sort(([, a], [, b]) => b - a);
 }
 
-describe('the choice of keys', () => {
+describe('benchmark key distributions', () => {
   for (const name of Object.keys(keyChoices) as KeyChoice[]) {
-    it(`reads only keys that are there (${name})`, () => {
+    it(`reads only existing keys with the ${name} distribution`, () => {
       fc.assert(
         fc.property(fc.integer({ min: 1, max: 2000 }), fc.nat(), (keysCount, seed) => {
           const keys = keyChoices[name]({ keysCount, recordsCount: keysCount }, chanceOf(seed));
@@ -36,7 +36,7 @@ describe('the choice of keys', () => {
     });
   }
 
-  it('draws rank r as often as 1 / (r + 1)^0.99 says', () => {
+  it('draws zipfian rank r with probability proportional to 1 / (r + 1)^0.99', () => {
     const ranksCount = 1000;
     const weights = Array.from({ length: ranksCount }, (_, rank) => (rank + 1) ** -0.99);
     const zeta = weights.reduce((sum, weight) => sum + weight, 0);
@@ -55,7 +55,7 @@ describe('the choice of keys', () => {
     }
   });
 
-  it('scatters the keys that a zipfian load prefers', () => {
+  it('spreads the hot keys of a zipfian workload across the keyspace', () => {
     const keysCount = 10_000;
     const keys = keyChoices.zipfian({ keysCount, recordsCount: keysCount }, chanceOf(2));
     const hottest = countsOf(keys.toRead)
@@ -65,7 +65,7 @@ describe('the choice of keys', () => {
     expect(inLowHalf).to.be.within(4, 16);
   });
 
-  it('adds records one by one and reads the newest most (latest)', () => {
+  it('writes sequential keys and reads the newest most often with the latest distribution', () => {
     const keys = keyChoices.latest({ keysCount: 100, recordsCount: 100 }, chanceOf(3));
     expect([keys.toWrite(), keys.toWrite(), keys.toWrite()]).to.deep.equal([100, 101, 102]);
     expect(countsOf(keys.toRead)[0]?.[0]).to.equal(102);

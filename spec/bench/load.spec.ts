@@ -1,4 +1,4 @@
-/** The load generator against a server that looks at what comes, and answers when the spec wants. */
+/** Tests the load generator against a fake server that records requests and replies on demand. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect } from 'chai';
@@ -22,7 +22,7 @@ describe('the load generator', () => {
     for (const server of servers.splice(0)) server.close();
   });
 
-  /** `onCommands` hears how many SETs each chunk completes. */
+  /** Starts the fake server. `onCommands` receives the number of SETs that each chunk completes. */
   async function serve(
     onCommands: (socket: Socket, count: number) => void,
   ): Promise<{ load: Load; received: () => string }> {
@@ -47,7 +47,7 @@ describe('the load generator', () => {
     return { load, received: () => received };
   }
 
-  it('writes commands as Redis reads them, each with its key', async () => {
+  it('encodes commands in RESP with consecutive keys', async () => {
     const { load, received } = await serve((socket) => socket.write('+OK\r\n'));
     const { commandsCount, writesCount } = await runLoad(load);
     expect([commandsCount, writesCount]).to.deep.equal([3, 3]);
@@ -57,7 +57,7 @@ describe('the load generator', () => {
     expect(received()).to.equal(commands.join(''));
   });
 
-  it('counts several requests as one command, and gives them one number', async () => {
+  it('counts a multi-request write as one command and uses one key number for it', async () => {
     const set = (name: string) => ['SET', `${name}:${keyNumber}`, 'xxx'];
     const { load, received } = await serve((socket, count) =>
       socket.write('+OK\r\n'.repeat(count)),
@@ -71,7 +71,7 @@ describe('the load generator', () => {
     expect(keys?.join(' ')).to.equal('one:0 two:0 one:1 two:1 one:2 two:2');
   });
 
-  it('waits in a closed loop until all that was sent at once is answered', async () => {
+  it('waits for all replies to a pipeline before sending more in closed-loop mode', async () => {
     let open = 0;
     const { load } = await serve((socket, count) => {
       open += count;
@@ -85,7 +85,7 @@ describe('the load generator', () => {
     expect((await runLoad({ ...load, pace, commandsMax: 12 })).commandsCount).to.equal(12);
   });
 
-  it('sends in an open loop what is due though nothing is answered', async () => {
+  it('keeps sending on schedule without replies in open-loop mode', async () => {
     const dueCount = 50;
     let held = 0;
     const { load } = await serve((_, count) => {
@@ -108,7 +108,7 @@ describe('the load generator', () => {
     expect([errorsCount, firstError]).to.deep.equal([3, 'ERR number 1']);
   });
 
-  it('fails when the server closes a connection that waits', async () => {
+  it('fails when the server closes a connection with requests outstanding', async () => {
     const { load } = await serve((socket) => socket.destroy());
     const error = await runLoad(load).then(
       () => undefined,

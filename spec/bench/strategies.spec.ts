@@ -25,8 +25,8 @@ function inEighths(arcs: readonly Arc[]): readonly (readonly [number, readonly n
   return arcs.map(({ end, owners }) => [end / eighth, owners]);
 }
 
-describe('strategies of placement', () => {
-  it('give the keys up to a token to its node and the next different ones', () => {
+describe('partitioning strategies', () => {
+  it("assigns a token range to the token's node and the next distinct nodes", () => {
     expect(inEighths(arcsOfTokens(tokens, 2))).to.deep.equal([
       [1, [0, 1]],
       [3, [0, 1]],
@@ -36,7 +36,7 @@ describe('strategies of placement', () => {
     ]);
   });
 
-  it('give a partition to the nodes of the tokens after its end', () => {
+  it('assigns a partition to the nodes whose tokens follow its end', () => {
     expect(inEighths(arcsOfPartitions(tokens, 2, 4))).to.deep.equal([
       [2, [0, 1]],
       [4, [1, 2]],
@@ -45,7 +45,7 @@ describe('strategies of placement', () => {
     ]);
   });
 
-  it('compare the average node with the busiest', () => {
+  it('computes efficiency as the mean node load divided by the maximum', () => {
     const requests = drawRequests(stream(1, 'requests'), new Float64Array(10_000).fill(1));
     expect(requests.at(-1)).to.equal(10_000);
     const half = [{ end: positionsCount, owners: [0] }];

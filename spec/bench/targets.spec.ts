@@ -9,9 +9,9 @@ const accepted = [
   ['a=x:1,y:2', ['x:1', 'y:2'], []],
 ] as const;
 
-describe('a server that runs already', () => {
+describe('external benchmark targets', () => {
   for (const [text, endpoints, pids] of accepted) {
-    it(`is given as ${text}`, async () => {
+    it(`parses --against ${text}`, async () => {
       const target = await strangerOf(text).start();
       expect(target.name).to.equal('a');
       expect(target.endpoints.map(({ host, port }) => `${host}:${port}`)).to.deep.equal(endpoints);
@@ -20,7 +20,7 @@ describe('a server that runs already', () => {
   }
 
   for (const text of ['', 'a', 'a=', '=x:1', 'x:1', 'a=x', 'a=12', 'a=x:1,', 'a=x:1:2:3']) {
-    it(`is not given as '${text}'`, () => {
+    it(`rejects --against '${text}'`, () => {
       expect(() => strangerOf(text)).to.throw('--against takes name=host:port[:pid,...]');
     });
   }

@@ -1,4 +1,4 @@
-/** What every `Storage` must do, and what a `Store` does over each of them. */
+/** Contract tests that every `Storage` implementation must pass. */
 import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
@@ -7,10 +7,10 @@ import { SimFiles } from '../sim/sim-files.ts';
 
 export interface StorageRig {
   readonly storage: Storage;
-  /** Another process' door to the same data. */
+  /** A second handle to the same data, as another process would have. */
   readonly other: Storage;
   readonly system: System;
-  /** Awaits, and lets time pass where it is simulated. */
+  /** Awaits `work`, advancing the clock if time is simulated. */
   run<T>(work: PromiseLike<T> | T): Promise<T>;
   end(): Promise<void>;
 }
@@ -55,7 +55,7 @@ async function all(cursor: Cursor, count = 2): Promise<string> {
 }
 
 export function storageContract(name: string, make: () => Promise<StorageRig>): void {
-  describe(`${name} as a storage`, () => {
+  describe(`Storage contract: ${name}`, () => {
     let rig: StorageRig;
     let storage: Storage;
     const range = { from: Buffer.from('a'), to: Buffer.from('e') };
@@ -72,7 +72,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
     });
     afterEach(() => rig.end());
 
-    it('says whether it was created, and loses nothing by closing', async () => {
+    it('reports whether the storage is new and retains data across a close', async () => {
       expect(await rig.run(storage.open())).to.deep.include({ created: true, dropped: [] });
       await rig.run(storage.batch([put('a', '1')], false));
       await rig.run(storage.close());
@@ -81,7 +81,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await read('a')).to.equal('1');
     });
 
-    it('is one process’ at a time', async () => {
+    it('locks the storage against a second process', async () => {
       await rig.run(storage.open());
       expect(await rig.run(codeOf(() => rig.other.open()))).to.equal('locked');
       await rig.run(storage.close());
@@ -89,7 +89,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       await rig.run(rig.other.close());
     });
 
-    it('refuses everything while closed', async () => {
+    it('rejects all operations while the storage is closed', async () => {
       const closed = (work: () => PromiseLike<unknown> | unknown) => rig.run(codeOf(work));
       expect(await closed(() => storage.get(Buffer.from('a')))).to.equal('closed');
       expect(await closed(() => storage.batch([put('a', '1')], false))).to.equal('closed');
@@ -97,7 +97,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await closed(() => storage.snapshot())).to.equal('closed');
     });
 
-    it('applies a batch as a whole and in its order', async () => {
+    it('applies all changes of a batch in order', async () => {
       await rig.run(storage.open());
       await rig.run(
         storage.batch(
@@ -110,7 +110,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await read('x')).to.equal('3');
     });
 
-    it('syncs beside the batches that go on', async () => {
+    it('accepts batches while a sync is in progress', async () => {
       await rig.run(storage.open());
       await rig.run(storage.batch([put('a', '1')], false));
       const synced = storage.sync();
@@ -119,7 +119,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await rig.run(all(storage.cursor(range)))).to.equal('a=1 b=1');
     });
 
-    it('copies what it is given before the call returns', async () => {
+    it('does not share key or value buffers with the caller', async () => {
       await rig.run(storage.open());
       const change = put('a', 'before');
       const written = storage.batch([change], false);
@@ -132,14 +132,14 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await read('a')).to.equal('before');
     });
 
-    it('keeps empty rows apart from absent ones', async () => {
+    it('distinguishes empty rows from missing rows', async () => {
       await rig.run(storage.open());
       await rig.run(storage.batch([put('a', '')], false));
       expect(await read('a')).to.equal('');
       expect(await read('b')).to.equal(undefined);
     });
 
-    it('orders keys by their bytes, in both directions, the end excluded', async () => {
+    it('iterates keys in byte order in both directions, excluding the upper bound', async () => {
       await rig.run(storage.open());
       const keys = ['d', 'a', 'a\xff', 'b', 'e', 'a\x00', '\x80'];
       await rig.run(
@@ -157,7 +157,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       );
     });
 
-    it('shows a cursor and a snapshot one moment, whatever is written later', async () => {
+    it('isolates cursors and snapshots from later writes', async () => {
       await rig.run(storage.open());
       await rig.run(storage.batch([put('a', '1'), put('b', '1')], false));
       const cursor = storage.cursor(range);
@@ -171,7 +171,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await rig.run(all(storage.cursor(range)))).to.equal('b=2 c=2');
     });
 
-    it('shows the same after a range was compacted, also to a snapshot', async () => {
+    it('preserves current data and open snapshots across a compaction', async () => {
       await rig.run(storage.open());
       await rig.run(storage.batch([put('a', '1'), put('b', '1'), put('c', '1')], false));
       const snapshot = storage.snapshot();
@@ -182,7 +182,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       await rig.run(snapshot.close());
     });
 
-    it('ends cursors and snapshots with `closed` when it is closed', async () => {
+    it('fails open cursors and snapshots with `closed` after the storage is closed', async () => {
       await rig.run(storage.open());
       await rig.run(storage.batch([put('a', '1')], false));
       const cursor = storage.cursor(range);
@@ -194,7 +194,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       await rig.run(snapshot.close());
     });
 
-    it('replaces small files whole, and removes them', async () => {
+    it('overwrites and removes auxiliary files', async () => {
       await rig.run(storage.open());
       const { files } = storage;
       expect(await rig.run(files.read('name'))).to.equal(undefined);
@@ -206,7 +206,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       expect(await rig.run(files.read('name'))).to.equal(undefined);
     });
 
-    it('gives a file another name, in the place of the one that has it', async () => {
+    it('replaces the destination when renaming a file', async () => {
       await rig.run(storage.open());
       const { files } = storage;
       await rig.run(files.write('old', Buffer.from('old'), true));

@@ -1,4 +1,4 @@
-/** What a `Store` does over every `Storage` that is not damaged. */
+/** Contract tests for `Store` on top of any undamaged `Storage` implementation. */
 import { expect } from 'chai';
 import { after, type Deferred } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
@@ -13,7 +13,7 @@ export const storeOptions: StoreOptions = {
   ballastBytes: 64 * 1024,
   lastStamp: () => 0,
   background: { slice: () => Promise.resolve() },
-  /** The first byte of a value names the tally it counts for. */
+  /** The first byte of each value selects the counter to increment. */
   census: async () => ({
     take: (_key, row, count, isSound) => {
       if (isSound) count(row[bodyStart] ?? 0, 1);
@@ -33,7 +33,7 @@ export function sealed(key: Buffer, value: string, { hashes }: System): Buffer {
   return sealRow(key, body.length, (target, at) => target.set(body, at), hashes.crc32);
 }
 
-/** Writes values by name, and knows what each write replaces. */
+/** Writes values by name and tracks the previous row that each write replaces. */
 export class Writer {
   readonly store: Store;
   readonly #system: System;
@@ -64,11 +64,14 @@ export function textOf(row: Buffer | undefined): string | undefined {
 }
 
 export function storeContract(name: string, make: () => Promise<StorageRig>): void {
-  describe(`a store over ${name}`, () => {
+  describe(`Store contract: ${name}`, () => {
     let rig: StorageRig;
     let store: Store;
     let writer: Writer;
-    /** Also those that a test leaves behind as a crash would: a forgotten one would go on for ever. */
+    /**
+     * Every store opened by the test, including those abandoned to simulate a crash. An unclosed
+     * store would run forever.
+     */
     let stores: Store[] = [];
     const start = (options: Partial<StoreOptions> = {}): Store => {
       store = new Store(rig.storage, rig.system, { ...storeOptions, ...options });
@@ -94,7 +97,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       await rig.end();
     });
 
-    it('is created empty, sound and without a marker', async () => {
+    it('creates an empty, intact store without a clean-shutdown marker', async () => {
       const report = await rig.run(store.open());
       expect(report).to.deep.equal({
         created: true,
@@ -109,7 +112,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(store.state).to.equal('ok');
     });
 
-    it('reads back what a settled write wrote, sealed', async () => {
+    it('reads back committed writes and deletes', async () => {
       await rig.run(store.open());
       await rig.run(writer.write('k', 'value'));
       expect(await read('k')).to.equal('value');
@@ -118,7 +121,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(await read('k')).to.equal(undefined);
     });
 
-    it('shares few batches among many concurrent writes', async () => {
+    it('groups many concurrent writes into a few batches', async () => {
       await rig.run(store.open());
       await rig.run(store.verified);
       const before = store.batches;
@@ -128,7 +131,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(store.records).to.equal(500);
     });
 
-    it('never puts more than a batch’s worth into one, but one big write goes alone', async () => {
+    it('limits the batch size and commits an oversized write in its own batch', async () => {
       await rig.run(store.open());
       await rig.run(store.verified);
       const before = store.batches;
@@ -140,7 +143,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(await read('big')).to.equal(big);
     });
 
-    it('settles in the order of writing, one batch in one turn', async () => {
+    it('resolves the writes of a batch in order and within one tick', async () => {
       await rig.run(store.open());
       const settled: number[] = [];
       const turns = new Set<number>();
@@ -165,13 +168,13 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(await read('same')).to.equal('v49');
     });
 
-    it('answers a write only when it can be read', async () => {
+    it('acknowledges a write only once it is readable', async () => {
       await rig.run(store.open());
       const seen = writer.write('k', 'v').then(() => after(store.get(keyOf('k')), textOf));
       expect(await rig.run(seen)).to.equal('v');
     });
 
-    it('keeps tallies in the order of writing, over restarts', async () => {
+    it('applies counter updates in write order and preserves them across restarts', async () => {
       await rig.run(store.open());
       store.write([], [{ index: 3, add: 5 }]);
       store.write([], [{ index: 3, reset: true }]);
@@ -190,7 +193,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect([store.tally(3), store.tally(9)]).to.deep.equal([1, 2]);
     });
 
-    it('lets the scan put tallies right, without doubting the data', async () => {
+    it('corrects counters during the background scan without reporting data loss', async () => {
       await rig.run(store.open());
       await rig.run(
         store.write([writer.change('k', 'Av'), writer.change('l', 'Bv')], [{ index: 65, add: 7 }]),
@@ -202,7 +205,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(store.lostRecords).to.equal(0);
     });
 
-    it('does not undo a reset that came while the scan was under way', async () => {
+    it('preserves a counter reset that occurs during the background scan', async () => {
       await rig.run(store.open());
       await rig.run(store.write([writer.change('k', 'Av')], [{ index: 65, add: 7 }]));
       await rig.run(store.close());
@@ -227,7 +230,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(store.tally(65)).to.equal(0);
     });
 
-    it('keeps the numbers going and finds nothing wrong after restarts', async () => {
+    it('continues batch numbering and passes verification across restarts', async () => {
       await rig.run(store.open());
       for (let round = 0; round < 5; round += 1) {
         for (let index = 0; index < 20; index += 1) writer.write(`k${index}`, `v${round}`);
@@ -255,7 +258,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(store.records).to.equal(19);
     });
 
-    it('hands the marker of a clean stop to the next start, once', async () => {
+    it('returns the clean-shutdown marker only on the next startup', async () => {
       await rig.run(store.open());
       await rig.run(writer.write('k', 'v'));
       const nonce = store.bootNonce;
@@ -266,14 +269,14 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         lastStamp: 2 ** 50 + 1,
         bootNonce: nonce,
       });
-      // The store that is left behind must have nothing more to write: it would open the storage again.
+      // Let the abandoned store finish its writes first, or it would reopen the storage.
       await rig.run(store.verified);
       await rig.run(rig.storage.close());
       start();
       expect((await rig.run(store.open())).marker).to.equal(undefined);
     });
 
-    it('raises the ceiling ahead of the stamps', async () => {
+    it('persists a clock ceiling above every issued timestamp', async () => {
       let lastStamp = 0;
       start({ lastStamp: () => lastStamp });
       await rig.run(store.open());
@@ -285,7 +288,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       expect(report.ceiling).to.be.within(lastStamp + 1, lastStamp + 10_000 * 4096);
     });
 
-    it('writes what was begun, then refuses, once closed', async () => {
+    it('commits pending writes on close and rejects later operations', async () => {
       await rig.run(store.open());
       const write = writer.write('k', 'v');
       const closed = store.close();

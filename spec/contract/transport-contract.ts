@@ -1,4 +1,4 @@
-/** What a `Transport` must do over each kind of `Sockets`. */
+/** Contract tests that `Transport` must pass with every `Sockets` implementation. */
 import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
@@ -27,7 +27,7 @@ export interface Machine {
 
 export interface TransportRig {
   machine(index: number): Machine;
-  /** Awaits, and lets time pass where it is simulated. */
+  /** Awaits `work`, advancing the clock if time is simulated. */
   run<T>(work: PromiseLike<T> | T): Promise<T>;
   end(): Promise<void>;
 }
@@ -64,7 +64,7 @@ export class Node {
     return { host: this.machine.host, port: this.transport.port };
   }
 
-  /** Once it is so. */
+  /** Resolves once this node is connected to `to`. */
   connected(to: Node): PromiseLike<void> {
     return this.event(to, 'onConnected', () => this.transport.isConnected(to.peerId));
   }
@@ -91,14 +91,14 @@ export class Node {
     return answer.toString();
   }
 
-  /** How a call ends that fails. */
+  /** Sends a request that is expected to fail, and returns the error code or rejection message. */
   async failure(other: Node, kind: number, timeoutMs = 5000): Promise<string> {
     return failureOf(this.transport.call(other.peerId, kind, Buffer.alloc(0), timeoutMs));
   }
 }
 
 function fail(reason: unknown): never {
-  throw new Error(`not expected: ${reason}`);
+  throw new Error(`unexpected outcome: ${reason}`);
 }
 
 export async function failureOf(call: PromiseLike<Buffer>): Promise<string> {
@@ -110,7 +110,10 @@ export async function failureOf(call: PromiseLike<Buffer>): Promise<string> {
   }
 }
 
-/** What a connection hears until the other side ends it. */
+/**
+ * Sends raw bytes over a new connection and returns everything received until the other side closes
+ * it.
+ */
 export function stranger(
   from: Machine,
   address: PeerAddress,
@@ -132,7 +135,7 @@ function frameOf(kind: number, token: number, text: string): Buffer {
   return Buffer.concat(writer.take());
 }
 
-/** Accepts with a right handshake, and says `bytes` a moment later. */
+/** Starts a fake peer that completes a valid handshake and sends `bytes` shortly afterwards. */
 async function acceptByHand(machine: Machine, bytes: Buffer): Promise<Listener> {
   const { random, hashes, timers } = machine.system;
   const nodeId = random.bytes(20);
@@ -151,7 +154,7 @@ async function acceptByHand(machine: Machine, bytes: Buffer): Promise<Listener> 
   });
 }
 
-/** A peer made by hand: a right handshake, then whatever frames a spec wants. */
+/** A fake peer that completes a valid handshake and then sends arbitrary frames. */
 class HandMade {
   readonly ready = new Deferred<Socket>();
   readonly closed = new Deferred<string>();
@@ -190,7 +193,7 @@ class HandMade {
     return answer;
   }
 
-  /** How the other side ends it after these bytes. */
+  /** Sends `bytes`, waits for the other side to close the connection, and returns the reason. */
   async provoke(bytes: Buffer): Promise<string> {
     (await this.ready).write([bytes]);
     return this.closed;
@@ -209,7 +212,7 @@ class HandMade {
 }
 
 export function transportContract(name: string, make: () => Promise<TransportRig>): void {
-  describe(`a transport over ${name}`, () => {
+  describe(`Transport contract: ${name}`, () => {
     let rig: TransportRig;
     let nodes: Node[];
 
@@ -229,7 +232,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       return made;
     }
 
-    /** Two, of which the first has dialled the second. */
+    /** Starts two nodes and connects the first to the second. */
     async function pair(): Promise<readonly [Node, Node]> {
       const [a, b] = [await start(0), await start(1)];
       a.transport.dial(b.address);
@@ -246,7 +249,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.end();
     });
 
-    it('tells the port it listens on, and refuses one that is taken in one line', async () => {
+    it('reports its listening port and fails with a one-line error if the port is in use', async () => {
       const a = await start(0);
       expect(a.transport.port).to.be.above(0);
       const other = node(0, { port: a.transport.port });
@@ -261,14 +264,14 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       );
     });
 
-    it('stops as often as it is told to', async () => {
+    it('allows the transport to be stopped repeatedly', async () => {
       const [a] = await pair();
       await rig.run(a.transport.stop());
       await rig.run(a.transport.stop());
       expect(a.transport.isConnected(nodes[1]?.peerId ?? '')).to.equal(false);
     });
 
-    it('brings answers to their calls, whatever order they are ready in', async () => {
+    it('matches replies to requests regardless of completion order', async () => {
       const [a, b] = await pair();
       const waiting: Deferred<Buffer>[] = [];
       b.transport.handle(2, () => {
@@ -285,7 +288,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(Promise.all(late))).to.deep.equal(['first', 'second']);
     });
 
-    it('keeps the order of the requests of one link, of all sizes, many in one turn', async () => {
+    it('preserves request order on a link for a burst of mixed sizes', async () => {
       const [a, b] = await pair();
       const seen: number[] = [];
       b.transport.handle(2, ({ body, from }) => {
@@ -304,7 +307,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(seen).to.have.length(2000);
     });
 
-    it('carries 20 MB there and back, and refuses what is longer than a frame', async () => {
+    it('round-trips a 20 MB message and rejects messages above the frame limit', async () => {
       const [a, b] = await pair();
       const body = Buffer.alloc(20 * mega);
       for (let at = 0; at < body.length; at += 997) body[at] = at % 251;
@@ -319,7 +322,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.ask(b, 'still here'))).to.equal('still here');
     });
 
-    it('refuses with the text of the error, thrown or to come', async () => {
+    it('returns the message of a synchronous or asynchronous handler error to the caller', async () => {
       const [a, b] = await pair();
       const failing = (error: Error): Deferred<Buffer> => {
         const answer = new Deferred<Buffer>();
@@ -337,7 +340,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.failure(b, 150))).to.equal('ERR unknown request kind 150');
     });
 
-    it('gives a call up at its deadline, and drops the answer that comes later', async () => {
+    it('times out a request at its deadline and discards the late reply', async () => {
       const [a, b] = await pair();
       const late = new Deferred<Buffer>();
       b.transport.handle(2, () => late);
@@ -349,14 +352,14 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.ask(b, 'next'))).to.equal('next');
     });
 
-    it('cannot reach whom it has no link to', async () => {
+    it('fails a request to an unconnected peer as unreachable', async () => {
       const [a, b] = [await start(0), await start(1)];
       expect(await rig.run(a.failure(b, 1))).to.equal('unreachable');
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
       expect(a.transport.heard(b.peerId)).to.equal(0);
     });
 
-    it('shows a peer that it is alive, though it answers nothing yet', async () => {
+    it('delivers a heartbeat while a reply is still pending', async () => {
       const [a, b] = await pair();
       b.transport.handle(2, () => {
         b.transport.showLife();
@@ -369,7 +372,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       }
     });
 
-    it('loses in one turn and in order what is under way when the peer stops', async () => {
+    it('fails all in-flight requests in order when the peer stops', async () => {
       const [a, b] = await pair();
       const handled = new Deferred<void>();
       const ends: string[] = [];
@@ -398,7 +401,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(ends).to.deep.equal(['lost', 'lost', 'lost', 'lost']);
     });
 
-    it('says that a peer has hung up once all that it sent has arrived', async () => {
+    it('reports a peer disconnect only after all of its messages have been delivered', async () => {
       const [a, b] = await pair();
       const heard: string[] = [];
       b.transport.handle(2, ({ body }) => {
@@ -417,7 +420,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(b.transport.hungUp(a.peerId));
     });
 
-    it('loses what is under way when it stops itself', async () => {
+    it('fails in-flight requests when the local transport stops', async () => {
       const [a, b] = await pair();
       b.transport.handle(2, () => new Deferred<Buffer>());
       const call = a.failure(b, 2);
@@ -426,7 +429,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.failure(b, 1))).to.equal('unreachable');
     });
 
-    it('dials again for ever, and notices when another node answers there', async () => {
+    it('keeps reconnecting and detects a different node at the same address', async () => {
       const [a, b] = await pair();
       for (let life = 0; life < 3; life += 1) {
         const last = nodes.at(-1) ?? b;
@@ -439,7 +442,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       }
     });
 
-    it('dials who is not there yet, and no longer whom it shall forget', async () => {
+    it('disconnects from a removed address and retries an address that is not listening yet', async () => {
       const [a, b] = await pair();
       const { address } = b;
       a.transport.forget(address);
@@ -451,14 +454,14 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(a.connected(later));
     });
 
-    it('goes on hearing from a peer that answers', async () => {
+    it('counts a reply as evidence that the peer is alive', async () => {
       const [a, b] = await pair();
       const before = a.transport.heard(b.peerId);
       await rig.run(a.ask(b, 'x'));
       expect(a.transport.heard(b.peerId)).to.be.above(before);
     });
 
-    it('works in both directions over links of their own', async () => {
+    it('uses an independent link for each direction', async () => {
       const [a, b] = await pair();
       b.transport.dial(a.address);
       await rig.run(b.connected(a));
@@ -468,7 +471,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(b.ask(a, 'still'))).to.equal('still');
     });
 
-    it('does not dial itself again', async () => {
+    it('detects its own address and stops dialling it', async () => {
       const a = await start(0);
       const noticed = new Deferred<PeerAddress>();
       a.transport.onOwnAddress((address) => noticed.settle(address));
@@ -478,7 +481,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(a.log.warnings).to.deep.equal([]);
     });
 
-    it('makes no more calls, and handles no more requests, than it has room for', async () => {
+    it('limits the number of in-flight requests on both the sender and the receiver', async () => {
       const [a, b] = await pair();
       b.transport.handle(2, () => new Deferred<Buffer>());
       const calls: Promise<string>[] = [];
@@ -489,7 +492,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.failure(b, 1))).to.match(/^BUSY /);
     });
 
-    it('refuses a request that carries an old token, before its handler', async () => {
+    it('rejects a request with a stale time token before running its handler', async () => {
       const machine = rig.machine(1);
       const { clock } = machine.system;
       const ahead = { ...clock, monotonicMs: () => clock.monotonicMs() + 200_000 };
@@ -510,7 +513,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(peer.end());
     });
 
-    it('ends the link of a peer that breaks the protocol after its proof', async () => {
+    it('closes the link when an authenticated peer violates the protocol', async () => {
       const [a, b] = await pair();
       const tooLong = Buffer.alloc(15);
       tooLong.writeUInt32BE(2 ** 32 - 1);
@@ -525,7 +528,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(await rig.run(a.ask(b, 'unmoved'))).to.equal('unmoved');
     });
 
-    it('ends a link over which something else than answers comes', async () => {
+    it('closes an outgoing link that receives a frame other than a reply', async () => {
       const a = await start(0);
       const machine = rig.machine(2);
       const listener = await acceptByHand(machine, frameOf(7, 1, 'a request'));
@@ -537,8 +540,11 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(listener.close());
     });
 
-    describe('and strangers', () => {
-      /** Each reason is logged once although it happens again; the ring goes on. */
+    describe('unauthenticated peers', () => {
+      /**
+       * Asserts that a repeated rejection is logged only once and that the existing link keeps
+       * working.
+       */
       async function isRefused(a: Node, b: Node, attempt: () => Promise<void>, line: RegExp) {
         await Promise.all([attempt(), attempt()]);
         expect(b.log.warnings).to.satisfy((lines: string[]) =>
@@ -549,11 +555,11 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       }
 
       for (const [what, options, line] of [
-        ['another secret', { secret: 'guessed' }, /the peer-secrets differ/],
+        ['a different secret', { secret: 'guessed' }, /the peer-secrets differ/],
         ['no secret', { secret: '' }, /the peer-secrets differ/],
-        ['another cluster-name', { clusterName: 'other' }, /the cluster-names differ.*"other"/],
+        ['a different cluster-name', { clusterName: 'other' }, /the cluster-names differ.*"other"/],
       ] as const) {
-        it(`refuses a node with ${what}; both logs say why, once`, async () => {
+        it(`rejects a node with ${what} and logs the reason once on both sides`, async () => {
           const [a, b] = await pair();
           let handled = 0;
           b.transport.handle(2, () => {
@@ -573,7 +579,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         });
       }
 
-      it('does not take a node with another secret for a peer when it is the dialler', async () => {
+      it('rejects an outgoing connection to a node with a different secret', async () => {
         const [a] = await pair();
         const other = await start(2, { secret: 'guessed' });
         const told = a.log.line(/secrets differ/);
@@ -592,13 +598,17 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const wrongProof = Buffer.alloc(33);
       for (const [what, says, line] of [
         ['noise', [Buffer.alloc(3000, 0x9c)], /does not speak the peer protocol/],
-        ['a Redis client', [Buffer.from('*1\r\n$4\r\nPING\r\n')], /does not speak/],
-        ['another version', [Buffer.from('RDYN\x09hello')], /versions .* differ .*"9"/],
+        ['a Redis command', [Buffer.from('*1\r\n$4\r\nPING\r\n')], /does not speak/],
+        [
+          'an unsupported protocol version',
+          [Buffer.from('RDYN\x09hello')],
+          /versions .* differ .*"9"/,
+        ],
         ['a frame instead of a handshake', [request], /does not speak/],
-        ['a frame behind the hello', [hello, request], /does not speak|did not finish/],
-        ['somebody who only says hello', [hello], /did not finish the handshake/],
+        ['a frame directly after the hello', [hello, request], /does not speak|did not finish/],
+        ['a hello and nothing else', [hello], /did not finish the handshake/],
       ] as const) {
-        it(`end with ${what}`, async () => {
+        it(`closes a peer connection that sends ${what}`, async () => {
           const [a, b] = await pair();
           let handled = 0;
           b.transport.handle(2, () => {
@@ -614,7 +624,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         });
       }
 
-      it('end with a wrong proof, even with a frame behind it', async () => {
+      it('closes a connection with an invalid proof and ignores any frame after it', async () => {
         const [a, b] = await pair();
         let handled = 0;
         b.transport.handle(2, () => {

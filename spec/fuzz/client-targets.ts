@@ -1,4 +1,4 @@
-/** What clients send, and strangers before they are known. */
+/** Fuzz targets for client input, including input from unauthenticated clients. */
 import { RedisError } from '../../lib/base/errors.ts';
 import { contextCodec } from '../../lib/model/causal/context.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';

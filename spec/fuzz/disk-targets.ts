@@ -1,4 +1,4 @@
-/** What a node finds on its own disk. Rows are read only if their checksum holds. */
+/** Fuzz targets for data read from disk. Rows are decoded only if their checksum is valid. */
 import { StoreError } from '../../lib/base/errors.ts';
 import {
   decodeIdentity,

@@ -1,6 +1,6 @@
 /**
- * A few damaged inputs for everything that reads foreign bytes; `npm run fuzz` tries as many as
- * there is time for. Each rule is also shown to find a reader that breaks it.
+ * Runs a few mutated inputs through every decoder of untrusted bytes; `npm run fuzz` runs as many
+ * as time allows. Deliberately broken decoders verify that each check detects violations.
  */
 import { expect } from 'chai';
 import { judgeNode } from './node.ts';
@@ -16,9 +16,9 @@ function expectNone(name: string, failure: Failure | undefined): void {
   expect(failure?.fault, `${failure?.input.toString('hex')}\n${repeat}\n`).to.equal(undefined);
 }
 
-describe('what reads foreign bytes', () => {
+describe('decoders of untrusted input', () => {
   for (const target of targets) {
-    it(`takes or refuses whatever they are: ${target.name}`, () => {
+    it(`decodes or cleanly rejects mutated input: ${target.name}`, () => {
       for (const input of target.corpus) target.read(input);
       for (let seed = 1; seed <= inputsEach; seed += 1) {
         expectNone(target.name, judge(target, seed));
@@ -26,7 +26,7 @@ describe('what reads foreign bytes', () => {
     });
   }
 
-  it('answers or refuses whatever a member asks: a whole node', async () => {
+  it('handles or cleanly rejects mutated peer requests on a running node', async () => {
     for (let seed = 1; seed <= nodesCount; seed += 1) expectNone('a node', await judgeNode(seed));
   });
 
@@ -51,23 +51,23 @@ describe('what reads foreign bytes', () => {
       }),
     ],
     [
-      'reads what it wrote as another',
+      'changes a value in a round trip',
       codec('forgetful', { values, write: () => Buffer.of(0), read: (bytes) => [...bytes] }),
     ],
     [
-      'reads what it would not write',
+      'accepts a non-canonical encoding',
       codec('lenient', {
         ...{ values, write, canonical: true },
         read: (bytes) => [...bytes.subarray(1)],
       }),
     ],
     [
-      'comes to something else',
+      'decodes differently',
       streamOf('hasty', values.map(write), (pieces) => ({ items: pieces }), Buffer.alloc),
     ],
   ];
   for (const [fault, target] of planted) {
-    it(`would be found if it ${fault}: ${target.name}`, () => {
+    it(`detects a decoder that ${fault}: ${target.name}`, () => {
       let found: string | undefined;
       for (let seed = 1; found === undefined && seed <= inputsEach; seed += 1) {
         found = judge(target, seed)?.fault;

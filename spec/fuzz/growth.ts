@@ -1,16 +1,19 @@
-/** Whether the time to read grows as the input does: it is measured, so it is no part of `npm test`. */
+/**
+ * Checks that decoding time is linear in the input size. The check depends on timing, so it is not
+ * part of `npm test`.
+ */
 import type { Target } from './target.ts';
 
-/** What is read of `factor` times as many still fits the young generation of the heap. */
+/** Small enough that `factor` times as many decoded items still fit in V8's young generation. */
 const partsCount = 400;
 const factor = 8;
 const costMax = 2.5 * factor;
 const runsCount = 25;
-/** Others use the machine too. */
+/** Measurements are retried, because other processes add noise. */
 const triesMax = 5;
 
 export interface Growth {
-  /** What so many times the parts cost. */
+  /** The ratio of decoding times when the input is `factor` times as large. */
   readonly cost: number;
   readonly isLinear: boolean;
 }

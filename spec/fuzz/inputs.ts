@@ -1,9 +1,9 @@
-/** Inputs for a target: valid ones with a few changes, made to hurt. */
+/** Generates fuzz inputs by applying a few mutations to valid samples. */
 import { own } from '../../lib/base/bytes.ts';
 import type { SeededRandom } from '../sim/seeded-random.ts';
 import type { Target } from './target.ts';
 
-/** From `at` on `removed` bytes give way to others. */
+/** Replaces `removed` bytes at offset `at` with `inserted`. */
 interface Change {
   readonly at: number;
   readonly removed: number;
@@ -17,7 +17,7 @@ const noiseBytesMax = 64;
 const copiesMax = 40;
 
 const texts = ['-1', '00', '2147483647', '2147483648', '1e9', '9223372036854775808'];
-/** Lengths and counts at their limits: varints, fixed integers, decimal text. */
+/** Boundary values for lengths and counts, as varints, fixed-width integers and decimal text. */
 const extremes: readonly Buffer[] = [
   ...['00', '01', '7f', '80', 'ff', '8001', 'ff7f', '808001', 'ffffff7f', '8080808001'],
   ...['ffffffff07', 'ffffffff0f', 'ffffffff7f', 'ffffffffff7f', '8000', 'ffff', '7fffffff'],
@@ -65,7 +65,7 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** Decided by what `random` draws. */
+/** Returns a mutated sample from the corpus. The result depends only on the state of `random`. */
 export function inputOf({ corpus }: Target, random: SeededRandom): Buffer {
   let bytes = random.pick(corpus);
   for (let left = random.between(1, changesMax); left > 0; left -= 1) {
@@ -79,7 +79,9 @@ export function changed(bytes: Buffer, { at, removed, inserted }: Change): Buffe
   return Buffer.concat([bytes.subarray(0, at), inserted, bytes.subarray(at + removed)]);
 }
 
-/** Pieces of a stream, each with memory of its own, as they come from a socket. */
+/**
+ * Splits the input into separately allocated chunks of random size, as a socket would deliver it.
+ */
 export function cut(bytes: Buffer, random: SeededRandom): readonly Buffer[] {
   const longest = random.pick([1, 8, 64, 4096]);
   const pieces: Buffer[] = [];

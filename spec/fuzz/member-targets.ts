@@ -1,4 +1,4 @@
-/** What nodes say to become peers, and to know each other and the ring. */
+/** Fuzz targets for the peer handshake, discovery, gossip and layout agreement messages. */
 
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import {

@@ -1,6 +1,7 @@
 /**
- * A member of a small ring against damaged requests of another one. It may refuse them by the errors
- * that a peer is told (`cluster/transport/served-link.ts`); any other ends the process.
+ * Fuzzes a member of a small ring with mutated peer requests. Handlers may throw only the errors
+ * that are returned to the peer (`cluster/transport/served-link.ts`); any other error would crash
+ * the process.
  */
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
@@ -13,7 +14,7 @@ import { inputOf } from './inputs.ts';
 import { peerTargets } from './peer-targets.ts';
 import type { Failure } from './verdict.ts';
 
-/** What each kind of request looks like, by the name of its target. */
+/** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [
   [peerKinds.replicate, 'replicate'],
   [peerKinds.hint, 'hint'],
@@ -29,22 +30,27 @@ const declared = [CodecError, RedisError, StoreError];
 
 export const requestsPerNode = 100;
 
-/** So many requests to one node, which the seed decides. */
+/**
+ * Sends `requestsPerNode` requests generated from the seed to one node, and returns the first
+ * failure.
+ */
 export async function judgeNode(seed: number): Promise<Failure | undefined> {
   const random = stream(seed, 'a node');
   const world = await SmallWorld.of(seed, 'abc');
   const { handlers, parts } = world.node('a');
-  // A flush from the far future hides all that is written, and uses up the clock: it is believed.
+  // Ignore flushes. A node trusts a far-future flush timestamp, which would hide all writes and
+  // exhaust the clock.
   parts.replica.hearFlush = () => undefined;
   for (let left = requestsPerNode; left > 0; left -= 1) {
     const [kind, name] = random.pick(bodies);
     const target = peerTargets.find((one) => one.name === name);
     const handler = handlers.get(kind);
-    if (target === undefined || handler === undefined) throw new Error(`nobody handles ${kind}`);
+    if (target === undefined || handler === undefined)
+      throw new Error(`no handler or fuzz target for request kind ${kind}`);
     const input = inputOf(target, random);
     const error = await world.time.run(errorOf(handler, Buffer.from(input)));
     if (error !== undefined && !declared.some((one) => error instanceof one)) {
-      return { seed, fault: `ends at a request of kind ${kind}: ${error}`, input };
+      return { seed, fault: `crashes on a request of kind ${kind}: ${error}`, input };
     }
   }
   await world.end();

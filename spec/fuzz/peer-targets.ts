@@ -1,4 +1,4 @@
-/** What members send each other about keys and records. */
+/** Fuzz targets for peer messages about keys and records. */
 
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { ByteWriter } from '../../lib/base/byte-writer.ts';
@@ -93,7 +93,7 @@ import { clock, many, placeOf, recordOf, records, updates, vectorOf, vectors } f
 import { codec, type Streamed, streamOf, type Target } from './target.ts';
 
 const frameBytesMax = 1024 * 1024;
-/** A storage key may be damaged too. */
+/** Errors allowed for messages that contain a storage key, which may also be corrupt. */
 const keyed = [CodecError, StoreError];
 const head = { place: placeOf(7), layout: 3, flushStamp: 77 };
 const hash = { low: -5, high: 2 ** 30 };
@@ -167,7 +167,7 @@ function scannedOf(count: number) {
   return { next: 7, entries: many(count, (index) => ({ ...facts, key: Buffer.from(`${index}`) })) };
 }
 
-/** Nobody is told what is heard. */
+/** A stub replica, so that decoding a ping has no side effects. */
 const replica = { flushed: FlushStamps.none(16), hearFlush: () => undefined };
 const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   bootNonce: 5,
@@ -200,7 +200,7 @@ function comparisonsOf(count: number): readonly Comparison[] {
   }));
 }
 
-/** Its record is not looked at where the request is read. */
+/** The record bytes can be arbitrary, because the request decoder does not parse them. */
 function replicateRequest(): ReplicateRequest {
   return { ...head, flags: 1, bytes: Buffer.from('a record') };
 }

@@ -1,12 +1,12 @@
 /**
- * `npm run fuzz`: whatever reads foreign bytes, against valid ones that were damaged (`verdict.ts`
- * says what is expected of it, `targets.ts` who is asked), and a whole node (`node.ts`).
+ * `npm run fuzz` feeds mutated inputs to every decoder of untrusted bytes (`targets.ts`) and to a
+ * running node (`node.ts`). `verdict.ts` defines the properties that are checked.
  *
- *   --seconds n   for each target (2)
- *   --only NAME   one target
- *   --seed n      the first input (1); each one has a seed of its own
+ *   --seconds n   time per target (default 2)
+ *   --only NAME   run a single target
+ *   --seed n      seed of the first input (default 1); each input has its own seed
  *
- * The first input that fails is printed with the command that repeats it; exit code 1.
+ * The first failing input is printed with a command that reproduces it, and the exit code is 1.
  */
 
 import { parseOptions, refuse } from '../support/script-options.ts';
@@ -60,10 +60,11 @@ async function isSound(row: Row): Promise<boolean> {
   const inputs = (next - first) * row.inputsPerSeed;
   const rate = Math.round(inputs / ((performance.now() - beganMs) / 1000));
   const growth = row.growth?.();
-  const times = growth === undefined ? '' : `, 8 times the parts take ${growth.cost.toFixed(1)}`;
-  console.log(`${row.name.padEnd(24)}${inputs} inputs, ${rate} a second${times}`);
+  const times =
+    growth === undefined ? '' : `, 8x the input takes ${growth.cost.toFixed(1)}x the time`;
+  console.log(`${row.name.padEnd(24)}${inputs} inputs, ${rate} per second${times}`);
   if (failure !== undefined) printFailure(row, failure);
-  if (growth?.isLinear === false) console.log('  its time does not grow as its input does');
+  if (growth?.isLinear === false) console.log('  decoding time grows faster than the input size');
   return failure === undefined && growth?.isLinear !== false;
 }
 

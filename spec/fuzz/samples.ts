@@ -1,4 +1,4 @@
-/** Values that are sent and stored, for the corpora. */
+/** Sample values from which the fuzz corpora are built. */
 import fc from 'fast-check';
 import { realSystem } from '../../lib/base/runtime/system.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
@@ -33,7 +33,7 @@ export function vectorOf(count: number): VersionVector {
   return many(count, (index) => ({ actor: index, stamp: index + 1 }));
 }
 
-/** One value of each of so many actors. */
+/** Creates a record with `count` siblings, each from a different actor. */
 export function recordOf(count: number): Record {
   const vv = vectorOf(count);
   const value = { kind: siblingKind.value, expireAtMs: 0, bytes: Buffer.from('x') };
@@ -67,7 +67,7 @@ export function layoutOf(members: number, partitions = 16, version = 1): Layout 
   return { ...firstLayout(alike(members), partitions, 3), version };
 }
 
-/** Sorted by id, as layouts have them. */
+/** Creates members sorted by ID, as in a layout. */
 export function membersOf(count: number): readonly Member[] {
   return many(count, (index) => ({ id: memberId(index), ...facts })).sort((a, b) =>
     a.id < b.id ? -1 : 1,

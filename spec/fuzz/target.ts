@@ -1,12 +1,12 @@
 /**
- * What is fuzzed: something that reads bytes from a client, a peer or a disk, valid bytes for it,
- * and what it may throw. The rows are in `targets.ts`.
+ * Defines a fuzz target: a decoder of client, peer or disk bytes, a corpus of valid inputs, and the
+ * errors that it may throw. The targets are listed in `targets.ts`.
  */
 import { CodecError } from '../../lib/base/byte-reader.ts';
 
 type ErrorClass = abstract new (...args: never[]) => Error;
 
-/** What a stream gives, one after the other, and why it ended. */
+/** The items decoded from a stream, and the error that ended it, if any. */
 export interface Streamed {
   readonly items: readonly unknown[];
   readonly fault?: string | undefined;
@@ -14,18 +14,18 @@ export interface Streamed {
 
 export interface Target {
   readonly name: string;
-  /** Valid bytes, by the real encoders. */
+  /** Valid inputs, produced by the real encoders. */
   readonly corpus: readonly Buffer[];
-  /** All that `read` may throw. */
+  /** The error classes that `read` is allowed to throw. */
   readonly errors: readonly ErrorClass[];
   read(bytes: Buffer): unknown;
-  /** Of a stream: reads it in pieces, and must come to the same. */
+  /** Decodes a stream from chunks. The result must equal that of `read`. */
   readPieces?(pieces: readonly Buffer[]): Streamed;
-  /** Bytes that are read as the same value again. */
+  /** Encodes a value so that `read` returns an equal value. */
   write?(value: unknown): Buffer;
-  /** Nothing else than what `write` gives is read. */
+  /** True if `read` must accept only the exact encoding that `write` produces. */
   readonly canonical?: boolean;
-  /** Valid bytes of so many parts: the time to read them must grow as they do. */
+  /** Returns a valid input with `count` items, used to check that decoding time is linear. */
   sized?(count: number): Buffer;
 }
 
@@ -33,13 +33,13 @@ export interface Codec<T> {
   readonly values: readonly T[];
   write(value: T): Buffer;
   read(bytes: Buffer): T;
-  /** A value of so many parts. */
+  /** Returns a value with `count` items. */
   sized?(count: number): T;
   readonly canonical?: boolean;
   readonly errors?: readonly ErrorClass[];
 }
 
-/** The row of a pair of functions. */
+/** Creates a fuzz target from an encoder and its decoder. */
 export function codec<T>(name: string, row: Codec<T>): Target {
   const { values, write, read, sized, canonical = false, errors = [CodecError] } = row;
   return {
@@ -47,14 +47,14 @@ export function codec<T>(name: string, row: Codec<T>): Target {
     corpus: values.map(write),
     errors,
     read,
-    // What `read` gave comes back to its own `write`.
+    // The cast is safe because `write` only receives values returned by the matching `read`.
     write: (value) => write(value as T),
     canonical,
     ...(sized && { sized: (count: number) => write(sized(count)) }),
   };
 }
 
-/** The row of a reader of a stream. */
+/** Creates a fuzz target for a streaming decoder. */
 export function streamOf(
   name: string,
   corpus: readonly Buffer[],
@@ -65,8 +65,8 @@ export function streamOf(
 }
 
 /**
- * The row of what is taken only with a proof or a checksum: whatever else than the corpus gives
- * anything but `undefined` is a forgery.
+ * Creates a fuzz target for data protected by a MAC or checksum. For any input outside the corpus,
+ * `open` must throw or return `undefined`.
  */
 export function sealed(
   name: string,
@@ -78,7 +78,7 @@ export function sealed(
   const read = (bytes: Buffer): unknown => {
     const opened = open(bytes);
     if (opened !== undefined && !genuine.has(bytes.toString('latin1'))) {
-      throw new Error('a forgery was taken');
+      throw new Error('accepted a forged input');
     }
     return opened;
   };

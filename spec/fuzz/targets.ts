@@ -1,6 +1,6 @@
 /**
- * Everything that reads bytes from a client, a peer or the disk. The tables of LevelDB have a spec
- * of their own (`storage/level/table-check.spec.ts`).
+ * The list of all fuzz targets. LevelDB table files are tested separately
+ * (`storage/level/table-check.spec.ts`).
  */
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';

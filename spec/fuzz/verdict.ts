@@ -1,10 +1,10 @@
 /**
- * What every reader of foreign bytes must keep, whatever they are:
+ * Checks the properties that every decoder must have for arbitrary input:
  *
- *   - it throws nothing but what it declares,
- *   - it allocates for bytes that came, never for a length that they only announce,
- *   - what it takes can be written, and read again as the same,
- *   - of a stream, it comes to the same wherever that is cut, and keeps no more of it in memory.
+ *   - It throws only its declared errors.
+ *   - It allocates in proportion to the bytes received, never to a length that they declare.
+ *   - Every value that it accepts survives an encode-decode round trip.
+ *   - For a stream, chunk boundaries affect neither the result nor the bound on retained memory.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { getHeapStatistics } from 'node:v8';
@@ -15,21 +15,30 @@ import type { Target } from './target.ts';
 export interface Failure {
   readonly seed: number;
   readonly fault: string;
-  /** As small as it was easily made. */
+  /** The failing input, after best-effort shrinking. */
   readonly input: Buffer;
 }
 
-/** Besides what is in proportion to the input. */
+/** Fixed memory allowance, in addition to the allowance per input byte. */
 const freeBytes = 64 * 1024;
-/** Of buffers. */
+/** Buffer memory allowed per input byte. */
 const bytesPerByte = 2;
-/** Of objects: the view of a value takes a hundred, an empty inline command leaves three hundred. */
+/**
+ * Heap memory allowed per input byte. A buffer view takes about 100 bytes, and an empty inline
+ * command allocates about 300.
+ */
 const heapBytesPerByte = 400;
-/** The engine itself allocates too, now and then; a reader does it each time. */
+/**
+ * Measurements are repeated because V8 itself allocates occasionally, whereas a faulty decoder
+ * exceeds the limit every time.
+ */
 const measurementsMax = 5;
 const shrinkTriesMax = 2000;
 
-/** One input, which the seed decides. */
+/**
+ * Checks the input generated from `seed`. Returns the failure with a shrunk input, or undefined if
+ * it passes.
+ */
 export function judge(target: Target, seed: number): Failure | undefined {
   const random = stream(seed, target.name);
   const input = inputOf(target, random);
@@ -53,7 +62,7 @@ function faultOf(target: Target, input: Buffer, seed: number): string | undefine
       faultOfCuts(target, input, value, stream(seed, 'cuts'))
     );
   } catch (error) {
-    return `takes what then throws ${error}`;
+    return `accepts an input, then fails to re-encode or re-read it: ${error}`;
   }
 }
 
@@ -64,16 +73,19 @@ function faultOfMemory(target: Target, input: Buffer): string | undefined {
     const { heap, buffers } = allocatedBy(() => target.read(input));
     if (heap <= heapMax && buffers <= buffersMax) return undefined;
   }
-  return 'allocates more than its input is worth';
+  return 'allocates more memory than its input size allows';
 }
 
-/** A collection meanwhile makes it less, nothing makes it less than was allocated at the end. */
+/**
+ * Measures the memory that `work` allocates. A garbage collection during the call makes this an
+ * underestimate.
+ */
 function allocatedBy(work: () => unknown): { readonly heap: number; readonly buffers: number } {
   const before = getHeapStatistics();
   try {
     work();
   } catch {
-    // What it throws has been judged.
+    // The caller has already checked the error.
   }
   const after = getHeapStatistics();
   return {
@@ -89,8 +101,8 @@ function faultOfWriting(
 ): string | undefined {
   if (write === undefined) return undefined;
   const written = write(value);
-  if (canonical === true && !written.equals(input)) return 'reads what it would not write';
-  return isDeepStrictEqual(read(written), value) ? undefined : 'reads what it wrote as another';
+  if (canonical === true && !written.equals(input)) return 'accepts a non-canonical encoding';
+  return isDeepStrictEqual(read(written), value) ? undefined : 'changes a value in a round trip';
 }
 
 function faultOfCuts(
@@ -101,13 +113,14 @@ function faultOfCuts(
 ): string | undefined {
   if (readPieces === undefined) return undefined;
   const found = readPieces(cut(input, random));
-  if (!isDeepStrictEqual(found, value)) return 'comes to something else when the stream is cut';
+  if (!isDeepStrictEqual(found, value))
+    return 'decodes differently when the stream is split into chunks';
   return Math.max(...found.items.map(keptBytes)) > bytesPerByte * input.length + freeBytes
-    ? 'keeps more memory than its input when the stream is cut'
+    ? 'retains too much memory when the stream is split into chunks'
     : undefined;
 }
 
-/** Of all buffers that `value` has views of. */
+/** Returns the total size of the backing buffers that `value` references. */
 function keptBytes(value: unknown): number {
   const kept = new Set<ArrayBufferLike>();
   const visit = (part: unknown): void => {
@@ -118,7 +131,9 @@ function keptBytes(value: unknown): number {
   return [...kept].reduce((sum, { byteLength }) => sum + byteLength, 0);
 }
 
-/** Leaves out pieces as long as it fails the same, large ones first. */
+/**
+ * Shrinks the input by removing ranges, largest first, as long as it still fails in the same way.
+ */
 function shrunk(input: Buffer, fails: (input: Buffer) => boolean): Buffer {
   let small = input;
   let tries = 0;

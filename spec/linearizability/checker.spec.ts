@@ -1,4 +1,7 @@
-/** Histories that are right, and histories that hold a planted fault. */
+/**
+ * Tests the linearizability checker with valid histories and with histories that contain a known
+ * violation.
+ */
 import { expect } from 'chai';
 import { judge, textOf } from './checker.ts';
 import type { Operation, Reply } from './history.ts';
@@ -13,7 +16,10 @@ type Row = readonly [
   reply?: Reply,
 ];
 
-/** `watch`, and `exec` with its commands: `exec k: get k; set k 1`, k being watched. */
+/**
+ * Builds a history from rows. A transaction is written as `exec k: get k; set k 1`, with the
+ * watched keys before the colon.
+ */
 function historyOf(rows: readonly Row[]): readonly Operation[] {
   return rows.map(([client, calledMs, returnedMs, command, reply], id): Operation => {
     const transaction = /^exec (.*?): (.*)$/.exec(command);
@@ -36,20 +42,20 @@ function faultsIn(rows: readonly Row[]): readonly string[] {
 }
 
 const good: Readonly<Record<string, readonly Row[]>> = {
-  'two SETs at once, read in the order in which they took effect': [
+  'two concurrent SETs that are read in a consistent order': [
     [1, 0, 10, 'set k 1', 'OK'],
     [2, 1, 9, 'set k 2', 'OK'],
     [3, 2, 3, 'get k', '1'],
     [3, 4, 5, 'get k', '2'],
     [3, 11, 12, 'get k', '2'],
   ],
-  'a write without an answer that shows much later': [
+  'an unacknowledged write that takes effect much later': [
     [1, 0, undefined, 'set k 1'],
     [2, 10, 11, 'get k', null],
     [2, 500, 501, 'get k', '1'],
     [2, 502, 503, 'get k', '1'],
   ],
-  'a write without an answer that never happens': [
+  'an unacknowledged write that never takes effect': [
     [1, 0, undefined, 'incr k'],
     [2, 10, 11, 'incr k', 1],
     [2, 500, 501, 'get k', '1'],
@@ -61,12 +67,12 @@ const good: Readonly<Record<string, readonly Row[]>> = {
     [2, 104, 105, 'set k 2 nx', 'OK'],
     [2, 106, 107, 'ttl k', -1],
   ],
-  'a transaction that gives up although it could go on': [
+  'a transaction that aborts although no watched key changed': [
     [1, 0, 1, 'watch k', 'OK'],
     [1, 2, 3, 'exec k: set k 1', null],
     [1, 4, 5, 'get k', null],
   ],
-  'an expiry that is taken away while it is set': [
+  'an expiry that is set and removed concurrently': [
     [1, 0, 1, 'set k 1', 'OK'],
     [1, 10, 13, 'getex k px 350', '1'],
     [2, 11, 15, 'getex k persist', '1'],
@@ -80,75 +86,75 @@ const good: Readonly<Record<string, readonly Row[]>> = {
 };
 
 const bad: Readonly<Record<string, readonly Row[]>> = {
-  'a SET that vanishes beside an INCR': [
+  'a SET that is lost to a concurrent INCR': [
     [1, 0, 5, 'incr k', 1],
     [2, 6, 8, 'set k 100', 'OK'],
     [1, 7, 9, 'incr k', 2],
     [2, 10, 11, 'get k', '2'],
   ],
-  'two INCRs with one number': [
+  'two INCRs that return the same value': [
     [1, 0, 5, 'incr k', 1],
     [2, 1, 4, 'incr k', 1],
   ],
-  'a reader that is shown x, y, x': [
+  'reads that alternate between two concurrent writes': [
     [1, 0, 20, 'set k x', 'OK'],
     [2, 1, 19, 'set k y', 'OK'],
     [3, 2, 3, 'get k', 'x'],
     [3, 4, 5, 'get k', 'y'],
     [3, 6, 7, 'get k', 'x'],
   ],
-  'a read older than the one before it': [
+  'a read that returns an older value than the previous read': [
     [1, 0, 1, 'set k 1', 'OK'],
     [1, 2, 20, 'set k 2', 'OK'],
     [2, 3, 4, 'get k', '2'],
     [3, 5, 6, 'get k', '1'],
   ],
-  'a job that two rename': [
+  'two successful RENAMEs of the same key': [
     [1, 0, 1, 'set {j}a work', 'OK'],
     [1, 2, 9, 'rename {j}a {j}b', 'OK'],
     [2, 3, 8, 'rename {j}a {j}c', 'OK'],
   ],
-  'a lock that is taken twice': [
+  'a lock that is granted twice': [
     [1, 0, 1, 'set k 1 nx px 350', 'OK'],
     [2, 150, 151, 'set k 2 nx px 350', 'OK'],
   ],
-  'a transaction that does not see that its key has changed': [
+  'a transaction that commits after its watched key changed': [
     [1, 0, 1, 'watch k', 'OK'],
     [2, 2, 3, 'set k 5', 'OK'],
     [1, 4, 5, 'exec k: set k 1', ['OK']],
   ],
-  'reads in a transaction that see what came after it': [
+  'a transaction that reads a write interleaved with its commands': [
     [1, 0, 1, 'set {t}a 1', 'OK'],
     [2, 2, 9, 'exec : set {t}a 2; get {t}a', ['OK', '3']],
     [1, 3, 8, 'set {t}a 3', 'OK'],
   ],
-  'a transaction that is seen in parts': [
+  'a partially visible transaction': [
     [1, 0, 10, 'exec : set {t}a 1; set {t}b 1', ['OK', 'OK']],
     [2, 1, 2, 'get {t}a', '1'],
     [2, 3, 4, 'get {t}b', null],
   ],
-  'a write without an answer that happens twice': [
+  'an unacknowledged write that is applied twice': [
     [1, 0, undefined, 'incr k'],
     [2, 10, 11, 'get k', '1'],
     [2, 12, 13, 'set k 5', 'OK'],
     [2, 14, 15, 'get k', '6'],
   ],
-  'an element that two clients take': [
+  'an element that is popped by two clients': [
     [1, 0, 1, 'rpush k 1 2', 2],
     [1, 2, 9, 'lpop k', '1'],
     [2, 3, 8, 'lpop k', '1'],
   ],
-  'a field that one owner has not heard of': [
+  'an HINCRBY that misses an acknowledged HSET': [
     [1, 0, 1, 'hset k f 1', 1],
     [2, 2, 3, 'hincrby k f 1', 1],
   ],
-  'a key that outlives its time': [
+  'a key that is readable after its expiry time': [
     [1, 0, 1, 'set k 1 px 100', 'OK'],
     [2, 110, 111, 'get k', '1'],
   ],
 };
 
-describe('the checker of histories', () => {
+describe('linearizability checker', () => {
   for (const [name, rows] of Object.entries(good)) {
     it(`accepts ${name}`, () => {
       expect(faultsIn(rows)).to.deep.equal([]);
@@ -156,12 +162,12 @@ describe('the checker of histories', () => {
   }
 
   for (const [name, rows] of Object.entries(bad)) {
-    it(`finds ${name}`, () => {
+    it(`detects ${name}`, () => {
       expect(faultsIn(rows)).to.have.length(1);
     });
   }
 
-  it('tells the story of a fault, and marks what contradicts itself', () => {
+  it('prints the history around a violation and marks the conflicting operations', () => {
     const noise = Array.from({ length: 40 }, (_, at): Row => [4, at, at + 0.5, 'get k', null]);
     const story: readonly Row[] = [
       [1, 50, 51, 'set k 5', 'OK'],
@@ -176,7 +182,7 @@ describe('the checker of histories', () => {
     ];
     const [fault = ''] = faultsIn([...noise, ...story, [1, 70, 71, 'get k', '9']]);
     expect(fault.split('\n')).to.deep.equal([
-      'k: no order explains all answers',
+      'k: no sequential order explains all replies',
       '  before: nothing',
       '       from        to  (ms)',
       '      0.000     1.000  client 1 at n2  SET k 5 -> "OK"',

@@ -1,6 +1,6 @@
 /**
- * Judges a history of Redis commands: keys that no operation has in common are judged apart, and of
- * what contradicts itself only the operations are shown that it takes for that.
+ * Checks a history of Redis commands for linearizability. Keys that share no operation are checked
+ * independently, and each violation is reduced to the operations needed to demonstrate it.
  */
 import { type Explanation, explain } from './explain.ts';
 import { lineOf, type Operation } from './history.ts';
@@ -11,8 +11,8 @@ import { search, type Verdict } from './search.ts';
 const linesMax = 40;
 const statesMax = 3;
 const reasons = {
-  contradictory: 'no order explains all answers',
-  undecided: 'no order was found in time',
+  contradictory: 'no sequential order explains all replies',
+  undecided: 'the search reached its limit without finding a valid order',
 } as const;
 
 export interface Finding {
@@ -23,7 +23,7 @@ export interface Finding {
 }
 
 export interface Judgement {
-  /** Groups of keys that were judged apart. */
+  /** Number of key groups that were checked independently. */
   readonly groups: number;
   readonly findings: readonly Finding[];
 }
@@ -45,7 +45,10 @@ interface Group {
   readonly operations: readonly Operation[];
 }
 
-/** Keys that an operation has in common belong together, and so do their operations. */
+/**
+ * Partitions the operations into independent groups. Keys used by the same operation belong to the
+ * same group.
+ */
 export function groupsOf(operations: readonly Operation[]): readonly Group[] {
   const leaders = new Map<string, string>();
   const leaderOf = (key: string): string => {
@@ -75,7 +78,7 @@ export function groupsOf(operations: readonly Operation[]): readonly Group[] {
   }));
 }
 
-/** `*` marks what contradicts itself; the rest tells the story. */
+/** Formats a finding. `*` marks the conflicting operations; the other lines provide context. */
 export function textOf({ verdict, keys, operations, explanation }: Finding): string {
   const { before = [], operations: few = [], context = [] } = explanation ?? {};
   const lines = explanation === undefined ? operations : [...few, ...context];

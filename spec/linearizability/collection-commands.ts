@@ -1,4 +1,7 @@
-/** Hashes, sets, lists and sorted sets, as far as their answers have one order only. */
+/**
+ * Sequential models of the hash, set, list and sorted set commands whose replies have a
+ * deterministic order.
+ */
 import {
   type CommandModel,
   type CommandTable,
@@ -13,7 +16,10 @@ type Type = Elements['type'];
 
 const byName = ([a = '']: Item, [b = '']: Item): number => (a < b ? -1 : Number(a > b));
 const byScore = (a: Item, b: Item): number => Number(a[1]) - Number(b[1]) || byName(a, b);
-/** The one order in which equal contents are kept; lists have their own. */
+/**
+ * The canonical element order of each type, so that equal contents compare equal. Lists are not
+ * sorted.
+ */
 const orders: Readonly<Record<Type, ((a: Item, b: Item) => number) | undefined>> = {
   hash: byName,
   set: byName,
@@ -21,14 +27,17 @@ const orders: Readonly<Record<Type, ((a: Item, b: Item) => number) | undefined>>
   zset: byScore,
 };
 
-/** What a key holds, to be changed; undefined: it is of another type. */
+/** Returns a mutable copy of the key's elements, or undefined if the key has another type. */
 function itemsOf(entry: Entry | undefined, type: Type): Item[] | undefined {
   if (entry === undefined) return [];
   const { value } = entry;
   return typeof value !== 'string' && value.type === type ? [...value.items] : undefined;
 }
 
-/** A key without elements is gone. Without a change nothing is written, so that a WATCH holds. */
+/**
+ * Stores the elements, deleting the key if there are none. An unchanged value is not written, so
+ * that it does not trigger WATCH.
+ */
 function keep(turn: Turn, key: string, type: Type, items: readonly Item[]): void {
   const entry = turn.find(key);
   const order = orders[type];
@@ -38,7 +47,7 @@ function keep(turn: Turn, key: string, type: Type, items: readonly Item[]): void
   else turn.put(key, value, entry?.deadline);
 }
 
-/** A command that looks at the elements of one key, and may change them. */
+/** Models a command that reads or modifies the elements of one key. */
 function on(type: Type, run: (items: Item[], args: readonly string[]) => Expected): CommandModel {
   return onKey((turn, key, entry, args) => {
     const items = itemsOf(entry, type);
@@ -49,7 +58,7 @@ function on(type: Type, run: (items: Item[], args: readonly string[]) => Expecte
   });
 }
 
-/** Takes an element of one key and adds it to another. */
+/** Models a command that moves an element from one key to another. */
 function between(
   type: Type,
   take: (items: Item[], args: readonly string[]) => Item | undefined,
@@ -81,7 +90,7 @@ function heldBy(items: readonly Item[], name: string | undefined): string | null
   return items[placeOf(items, name)]?.[1] ?? null;
 }
 
-/** True: it is new. */
+/** Inserts or updates an element. Returns true if it is new. */
 function put(items: Item[], name: string, value: string): boolean {
   const at = placeOf(items, name);
   if (at < 0) items.push([name, value]);

@@ -1,8 +1,8 @@
-/** What a sequential Redis does with a command: one row of the tables in `*-commands.ts`. */
+/** Types and helpers for the sequential models of Redis commands in `*-commands.ts`. */
 import type { Reply } from './history.ts';
 import type { Entry, Span, Turn } from './keyspace.ts';
 
-/** A number of which only the bounds are known: a time to live. */
+/** An expected numeric reply that is known only within bounds, such as a TTL. */
 export class Between {
   readonly span: Span;
 
@@ -17,8 +17,8 @@ export interface CommandModel {
   readonly keys: (args: readonly string[]) => readonly string[];
   readonly run: (turn: Turn, args: readonly string[]) => Expected;
   /**
-   * A command of several keys that promises no more than one of each key at a time: the commands
-   * that it stands for. Inside a transaction it runs as a whole.
+   * Splits a multi-key command that is atomic only per key into single-key commands. Inside a
+   * transaction, the command is atomic and is not split.
    */
   readonly split?: (args: readonly string[]) => readonly (readonly string[])[];
 }
@@ -38,7 +38,7 @@ export const firstKey = ([key = '']: readonly string[]): readonly string[] => [k
 export const firstTwoKeys = (args: readonly string[]): readonly string[] => args.slice(0, 2);
 export const everyKey = (args: readonly string[]): readonly string[] => args;
 
-/** A command of one key, given what is there. */
+/** Models a single-key command. `run` receives the key's current entry. */
 export function onKey(
   run: (turn: Turn, key: string, entry: Entry | undefined, args: readonly string[]) => Expected,
 ): CommandModel {
@@ -56,7 +56,7 @@ export function isText(entry: Entry | undefined): entry is TextEntry | undefined
   return entry === undefined || typeof entry.value === 'string';
 }
 
-/** One that knows nothing but texts. */
+/** Models a string command, which returns WRONGTYPE for keys of other types. */
 export function onText(
   run: (turn: Turn, key: string, entry: TextEntry | undefined, args: readonly string[]) => Expected,
 ): CommandModel {
@@ -72,7 +72,10 @@ const waysToExpire: Readonly<Record<string, (turn: Turn, amount: number) => Span
   pxat: (turn, amount) => turn.at(amount),
 };
 
-/** The deadline that an option like `PX 100` asks for; undefined: there is none. */
+/**
+ * Returns the expiry time set by an option such as `PX 100`, or undefined if there is no such
+ * option.
+ */
 export function deadlineIn(turn: Turn, options: readonly string[]): Span | undefined {
   for (const [at, word] of options.entries()) {
     const way = waysToExpire[word.toLowerCase()];

@@ -1,6 +1,6 @@
 /**
- * Runs a function once for each way in which the questions that it asks may be answered: a model
- * that is not sure (has the key expired by now?) asks, and all that may happen comes out.
+ * Enumerates the outcomes of a nondeterministic model. The model calls `decide` at each uncertain
+ * point, such as whether a key has expired yet, and is run once for every combination of results.
  */
 export type Decide = () => boolean;
 
