@@ -1,13 +1,13 @@
 /**
- * The context of a client: a version vector that says what the client has read, as text that it
- * hands back when it writes. Base64url of
+ * Encodes causal contexts. A context is the version vector of a client's read, as opaque text that
+ * the client passes back with its next write. It is the base64url encoding of:
  *
- *   u8 format, 1 | ring id (4 bytes) | place (8) | n times actor (6), stamp (7) | MAC (16)
+ *   u8 format, 1 | ring id (4 bytes) | key hash (8) | n times actor (6), timestamp (7) | MAC (16)
  *
- * The ring id is a hash of the ring key, the place a keyed hash of (db, key), the MAC covers all
- * before it. A context decides which values a write removes, so a damaged one, or one of another
- * ring or key, is refused (rule: no guessing). The empty text is the context that has seen nothing,
- * for every key.
+ * The ring id is a hash of the ring key, the key hash is a keyed hash of (db, key), and the MAC
+ * covers all preceding bytes. A context determines which values a write supersedes, so a context
+ * that is corrupt or belongs to another ring or key is rejected (rule: no guessing). The empty
+ * string encodes the empty vector and is valid for every key.
  */
 import { RedisError } from '../../base/errors.ts';
 import { faultOf } from './record.ts';
@@ -15,7 +15,7 @@ import { dotBytes, readDot, writeDots } from './record-codec.ts';
 import { type Dot, nothingSeen, type VersionVector } from './version-vector.ts';
 
 export interface OpenedContext {
-  /** Keyed hash of (db, key): equal for contexts of one key. */
+  /** Keyed hash of (db, key). All contexts of the same key have the same hash. */
   readonly place: Buffer;
   readonly vv: VersionVector;
 }
@@ -23,22 +23,27 @@ export interface OpenedContext {
 /** Converts version vectors into contexts and back. */
 export interface ContextCodec {
   /**
-   * Throws a RedisError if the context would be longer than 64 KB. An empty vector gives the empty
-   * text.
+   * Encodes and signs `vv`. An empty vector yields the empty string. Throws a RedisError if the
+   * context would exceed 64 KB.
    */
   seal(db: number, key: Buffer, vv: VersionVector): string;
-  /** As `seal`, for a key whose place is known already (DYN.CONTEXT MERGE). */
+  /** Like `seal`, but takes the key hash from an existing context (for DYN.CONTEXT MERGE). */
   sealPlace(place: Buffer, vv: VersionVector): string;
   /**
-   * Throws a RedisError `BADCONTEXT ...` unless this ring made it and it is whole. undefined: the
-   * empty text, which has seen nothing and belongs to every key.
+   * Verifies and decodes a context. Throws a BADCONTEXT error if it is corrupt or was issued by
+   * another ring. Returns undefined for the empty string, which is valid for every key.
    */
   open(text: Buffer): OpenedContext | undefined;
-  /** As `open`, and the context must be for this key. The empty text gives an empty vector. */
+  /**
+   * Like `open`, but also checks that the context belongs to this key. The empty string yields an
+   * empty vector.
+   */
   openFor(db: number, key: Buffer, text: Buffer): VersionVector;
 }
 
-/** What the codec needs of the platform (`Hashes` of base/runtime/ports.ts has it). */
+/**
+ * The cryptographic functions that the codec needs; a subset of `Hashes` in base/runtime/ports.ts.
+ */
 export interface ContextHashes {
   hmacSha256(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer;
   equal(a: Uint8Array, b: Uint8Array): boolean;
@@ -51,14 +56,14 @@ const macBytes = 16;
 const textBytesMax = 65_536;
 const dotsMax = Math.floor(((textBytesMax / 4) * 3 - dotsAt - macBytes) / dotBytes);
 
-/** The ring key serves three purposes, so hashed bytes start with the purpose. */
+/** Domain separation prefixes, needed because the ring key is used for three different HMACs. */
 const ringUse = Buffer.from('ring\0');
 const placeUse = Buffer.from('place\0');
 const macUse = Buffer.from('context\0');
 
-const damaged = 'BADCONTEXT the context is damaged';
-const otherRing = 'BADCONTEXT the context was made by another ring';
-const otherKey = 'BADCONTEXT the context is of another key';
+const damaged = 'BADCONTEXT the context is corrupt';
+const otherRing = 'BADCONTEXT the context was issued by another ring';
+const otherKey = 'BADCONTEXT the context belongs to another key';
 
 export function contextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCodec {
   const ringId = hashes.hmacSha256(ringKey, ringUse).subarray(0, placeAt - 1);
@@ -76,7 +81,9 @@ export function contextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCod
   function sealPlace(place: Buffer, vv: VersionVector): string {
     if (vv.length === 0) return '';
     if (vv.length > dotsMax) {
-      throw new RedisError(`ERR a context holds up to ${dotsMax} actors, this has ${vv.length}`);
+      throw new RedisError(
+        `ERR a context can hold at most ${dotsMax} actors, but this one has ${vv.length}`,
+      );
     }
     const bytes = Buffer.alloc(dotsAt + vv.length * dotBytes + macBytes);
     bytes[0] = contextFormat;
@@ -91,7 +98,7 @@ export function contextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCod
     if (text.length === 0) return undefined;
     const bytes = fromText(text);
     if (bytes[0] !== contextFormat) {
-      throw new RedisError(`BADCONTEXT format ${bytes[0]} is not known to this version`);
+      throw new RedisError(`BADCONTEXT format ${bytes[0]} is not supported by this version`);
     }
     if (!bytes.subarray(1, placeAt).equals(ringId)) throw new RedisError(otherRing);
     const macAt = bytes.length - macBytes;
@@ -114,7 +121,7 @@ export function contextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCod
   };
 }
 
-/** Refuses text that `seal` would not write, such as set bits in the padding. */
+/** Decodes the base64url text. Rejects non-canonical input, such as nonzero padding bits. */
 function fromText(text: Buffer): Buffer {
   if (text.length > textBytesMax) throw new RedisError(damaged);
   const latin = text.toString('latin1');

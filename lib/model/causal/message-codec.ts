@@ -1,7 +1,7 @@
 /**
- * Version vectors and records as parts of messages. A record has its stored form.
+ * Encodes version vectors and records in peer messages. Records use their storage format.
  *
- *   version vector = varint n | n times (actor (6 bytes) | stamp (7 bytes))
+ *   version vector = varint n | n times (actor (6 bytes) | timestamp (7 bytes))
  */
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
@@ -15,7 +15,9 @@ export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWri
   return writer;
 }
 
-/** Accepts the dots in any order. Throws a CodecError. */
+/**
+ * Reads a version vector whose dots may be in any order. Throws a CodecError on malformed input.
+ */
 export function readVersionVector(reader: ByteReader): VersionVector {
   const count = reader.varint();
   reader.need(count * dotBytes);
@@ -25,7 +27,7 @@ export function readVersionVector(reader: ByteReader): VersionVector {
 
 function readDot(reader: ByteReader): Dot {
   const dot = { actor: reader.u48(), stamp: reader.stamp() };
-  if (!isDot(dot)) throw new CodecError('a version vector has a bad dot');
+  if (!isDot(dot)) throw new CodecError('version vector has an invalid dot');
   return dot;
 }
 

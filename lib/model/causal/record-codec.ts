@@ -1,17 +1,17 @@
 /**
- * The stored and sent form of a record. Canonical: equal records are equal bytes, and every other
- * way to write the same record is refused, so bytes may be compared and hashed in place of records.
+ * The encoding of a record on disk and on the wire. It is canonical: equal records have equal bytes
+ * and any other encoding is rejected, so records can be compared and hashed without decoding them.
  *
  *   u8      format version, 1
  *   varint  actors n, varint siblings m
- *   n times actor (6 bytes) | stamp (7 bytes)                      the version vector
- *   m times varint place of its actor in the vector | stamp (7) | u8 kind and flags
- *           | order (7) if it is not the stamp | expireAtMs (7) if not 0
+ *   n times actor (6 bytes) | timestamp (7 bytes)                  the version vector
+ *   m times varint index of its actor in the vector | timestamp (7) | u8 kind and flags
+ *           | order (7) if it differs from the timestamp | expireAtMs (7) if not 0
  *           | varint length | bytes
  *
- * Integers are big-endian, varints LEB128 in their shortest form. The common record (one actor, one
- * sibling that never expires) costs 25 bytes beside its value. A plain GET needs only the winner:
- * `peekWinner` finds it without building anything.
+ * Integers are big-endian, and varints are shortest-form LEB128. A typical record (one actor, one
+ * sibling, no expiry) has 25 bytes of overhead. A plain GET needs only the winning sibling, which
+ * `peekWinner` finds without allocating.
  */
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import {
@@ -33,20 +33,22 @@ import type { Dot, VersionVector } from './version-vector.ts';
 export const recordFormat = 1;
 export const actorBytes = 6;
 export const dotBytes = actorBytes + stampBytes;
-/** The shortest sibling, with an empty value: place, stamp, kind and flags, length. */
+/**
+ * Encoded size of a sibling with an empty value: actor index, timestamp, kind and flags, length.
+ */
 const siblingBytesMin = 1 + stampBytes + 1 + 1;
 
-/** The kinds, by code. */
+/** Sibling kinds, indexed by their stored code. */
 const kinds: readonly (SiblingKind | undefined)[] = Array.from({ length: 64 }, (_, code) =>
   Object.values(siblingKind).find((kind) => kind === code),
 );
 
-/** The kind has the lower six bits, the flags the upper two. */
+/** The sibling kind occupies the low six bits of its byte, and the flags occupy the high two. */
 export const kindMask = 63;
 const hasOrder = 64;
 export const hasExpiry = 128;
 
-/** Exactly what `writeRecord` will write. */
+/** Returns the exact number of bytes that `writeRecord` will write. */
 export function recordBytes({ vv, siblings }: Record): number {
   let total = 1 + varintBytes(vv.length) + varintBytes(siblings.length) + vv.length * dotBytes;
   for (const sibling of siblings) {
@@ -58,14 +60,13 @@ export function recordBytes({ vv, siblings }: Record): number {
   return total;
 }
 
-/** The record in its stored form. */
 export function encodeRecord(record: Record): Buffer {
   const bytes = room(recordBytes(record));
   writeRecord(bytes, 0, record);
   return bytes;
 }
 
-/** Returns the offset behind the record. The values are copied. */
+/** Encodes a record into `target`, copying its values. Returns the offset after the record. */
 export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Record): number {
   target[offset] = recordFormat;
   let at = writeVarint(target, vv.length, offset + 1);
@@ -83,7 +84,7 @@ export function writeDots(target: Buffer, vv: VersionVector, offset: number): nu
   return at;
 }
 
-/** Checks nothing; the caller does (`faultOf`). */
+/** Reads a dot without validating it. The caller validates with `findRecordViolation`. */
 export function readDot(source: Buffer, offset: number): Dot {
   return {
     actor: readU48(source, offset),
@@ -92,8 +93,9 @@ export function readDot(source: Buffer, offset: number): Dot {
 }
 
 /**
- * Reads the record that fills `source` from `start` to `end`. Its values are views of `source`.
- * Throws a CodecError; never allocates by a length that the bytes only announce.
+ * Decodes the record between `start` and `end`. The returned values are views into `source`. Throws
+ * a CodecError on malformed input. Declared lengths are checked against the input before anything
+ * is allocated.
  */
 export function decodeRecord(source: Buffer, start = 0, end: number = source.length): Record {
   const reader = new ByteReader('a record', source, start, end);
@@ -111,7 +113,10 @@ export function decodeRecord(source: Buffer, start = 0, end: number = source.len
   return record;
 }
 
-/** Reads the version vector alone. For bytes that this node wrote and whose checksum holds. */
+/**
+ * Decodes only the version vector. The input must be a locally written record with a valid
+ * checksum.
+ */
 export function decodeVersionVector(source: Buffer, start: number): VersionVector {
   const reader = new ByteReader('a record', source, start, source.length);
   checkFormat(reader.byte());
@@ -120,14 +125,14 @@ export function decodeVersionVector(source: Buffer, start: number): VersionVecto
   return readDots(reader, actors);
 }
 
-/** Makes the array with its final length, because one that grows reserves room for many. */
+/** Allocates the array at its final length, because growing an array over-allocates. */
 function readDots(reader: ByteReader, count: number): VersionVector {
   const dots = new Array<Dot>(count);
   for (let at = 0; at < count; at += 1) dots[at] = dotFrom(reader);
   return dots;
 }
 
-/** Filled by `peekWinner` and reused. If there are no siblings, only `siblings` is valid. */
+/** Reusable output of `peekWinner`. If the record has no siblings, only `siblings` is valid. */
 export interface WinnerView {
   siblings: number;
   dotActor: number;
@@ -154,8 +159,8 @@ export function newWinnerView(): WinnerView {
 }
 
 /**
- * Finds the sibling that `winner` does. For bytes that this
- * node wrote and whose checksum holds: apart from the format nothing is checked.
+ * Finds the same sibling as `winningSibling` without decoding the record. Only the format byte is
+ * validated, so the input must be a locally written record with a valid checksum.
  */
 export function peekWinner(source: Buffer, start: number, into: WinnerView): WinnerView {
   checkFormat(byteAt(source, start));
@@ -193,8 +198,8 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
 }
 
 /**
- * The state of a record: its version vector and the dots of its siblings. It leaves out the values,
- * because a dot names one value.
+ * Encodes a record's causal state: its version vector and the dots of its siblings. Values are
+ * omitted because a dot uniquely identifies its value.
  */
 export function stateOf({ vv, siblings }: Record): Buffer {
   let total = varintBytes(vv.length) + vv.length * dotBytes;
@@ -207,7 +212,7 @@ export function stateOf({ vv, siblings }: Record): Buffer {
   return bytes;
 }
 
-/** The most bytes that `peekState` may write. */
+/** Returns an upper bound on the number of bytes that `peekCausalState` writes. */
 export function stateBytes(source: Buffer, start: number): number {
   const actors = varintAt(source, start + 1);
   const siblings = varintAt(source, start + 1 + varintBytes(actors));
@@ -216,9 +221,10 @@ export function stateBytes(source: Buffer, start: number): number {
 }
 
 /**
- * As `stateOf`, of a record in its stored form, as a flush leaves it (`withoutFlushed`).
- * Returns the offset behind them, or `offset` itself if the flush hides the whole record. For bytes
- * that this node wrote and whose checksum holds; `target` must have room for `stateBytes`.
+ * Like `encodeCausalState`, but reads an encoded record and omits flushed siblings (see
+ * `withoutFlushed`). Returns the offset after the output, or `offset` if the flush hides the whole
+ * record. The input must be a locally written record with a valid checksum, and `target` needs
+ * `maxCausalStateBytes` of space.
  */
 export function peekState(
   source: Buffer,
@@ -257,12 +263,15 @@ export function peekState(
   return known || flushStamp === 0 ? to : offset;
 }
 
-/** Compares the stamp at `stampAt`. Reads nothing if the database was never flushed, as most. */
+/**
+ * True if the timestamp at `stampAt` is at or before the last flush. Skips the read in the common
+ * case that the database was never flushed.
+ */
 function isFlushed(source: Buffer, stampAt: number, flushStamp: Stamp): boolean {
   return flushStamp !== 0 && readStamp(source, stampAt) <= flushStamp;
 }
 
-/** Copies a few bytes, faster than a method of Buffer would. */
+/** For short ranges, this loop is faster than the Buffer methods. */
 function copyBytes(source: Buffer, from: number, end: number, target: Buffer, to: number): number {
   for (let at = from; at < end; at += 1) target[to + at - from] = source[at] as number;
   return to + end - from;
@@ -317,7 +326,8 @@ function dotFrom(reader: ByteReader): Dot {
 
 function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   const entry = vv[reader.varint()];
-  if (entry === undefined) throw new CodecError('a sibling has an actor that its record lacks');
+  if (entry === undefined)
+    throw new CodecError('sibling refers to an actor that is not in the version vector');
   const stamp = reader.stamp();
   const flags = reader.byte();
   const kind = kindOf(flags & kindMask);
@@ -326,7 +336,7 @@ function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.stamp();
   if ((flags & hasExpiry) !== 0 && expireAtMs === 0) throw reader.notCanonical();
   const bytes = reader.bytes(reader.varint());
-  // The newest write of an actor shares the dot of the vector, which saves an object.
+  // An actor's latest write reuses the vector's dot object, which saves an allocation.
   const dot = stamp === entry.stamp ? entry : { actor: entry.actor, stamp };
   return { dot, order, kind, expireAtMs, bytes };
 }
@@ -334,15 +344,15 @@ function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
 function kindOf(code: number): SiblingKind {
   const kind = kinds[code];
   if (kind !== undefined) return kind;
-  throw new CodecError(`sibling kind ${code} is not known to this version`);
+  throw new CodecError(`sibling kind ${code} is not supported by this version`);
 }
 
 function checkFormat(format: number): void {
   if (format === recordFormat) return;
-  throw new CodecError(`record format ${format} is not known to this version`);
+  throw new CodecError(`record format ${format} is not supported by this version`);
 }
 
-/** For canonical bytes only: the length of the varint is taken from `varintBytes`. */
+/** Reads a varint, which must be in shortest form: callers derive its length with `varintBytes`. */
 function varintAt(source: Buffer, offset: number): number {
   let value = byteAt(source, offset);
   if (value < 128) return value;

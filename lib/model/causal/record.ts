@@ -1,19 +1,20 @@
 /**
- * The record algebra: these few functions alone decide which values survive.
+ * Operations on replicated records (dotted version vectors). These functions alone determine which
+ * values survive a write or a merge.
  *
- * A record has a version vector (`vv`: which writes to the key the replica has seen) and the values
- * that no write has superseded yet (`siblings`). A dot that the vector covers and no sibling
- * carries names a write that was seen and superseded. Hence
+ * A record has a version vector (`vv`, the writes to the key that the replica has seen) and the
+ * values that no write has superseded yet (`siblings`). A dot that the vector covers but no sibling
+ * carries identifies a superseded write. Therefore:
  *
  *   merge(A, B).vv       = join(A.vv, B.vv)
- *   merge(A, B).siblings = those in both, or in one and not covered by the vector of the other
+ *   merge(A, B).siblings = siblings in both, or in one and not covered by the other's vector
  *
  *   merge(A, B) = merge(B, A)     merge(A, merge(B, C)) = merge(merge(A, B), C)     merge(A, A) = A
  *
- * Invariant, asserted after every operation: the vector is sorted by actor, each actor once; the
- * siblings are sorted by dot, each dot once and covered by the record's own vector. An actor is
- * removed from a vector only after all owners have agreed to forget it (`pruned`). Source: Preguica
- * et al. (arXiv 1011.5808), dvvset.erl, riak_object.erl.
+ * Invariant, asserted after every operation: the vector is sorted by actor without duplicates, and
+ * the siblings are sorted by dot, unique, and covered by the record's own vector. An actor is
+ * removed from a vector only after all owners have agreed to prune it (`pruneRecord`). Sources:
+ * Preguica et al. (arXiv 1011.5808), dvvset.erl, riak_object.erl.
  */
 import { assert } from '../../base/assert.ts';
 import { u48Max } from '../../base/bytes.ts';
@@ -31,35 +32,41 @@ import {
 } from './version-vector.ts';
 
 /**
- * Numeric codes are part of the stored format: append only, below 64. `collection`: the key has
- * elements, which are records of their own; the one byte of the sibling says of which kind.
- * `uncrated`, only beside or in the place of the value of an element: it is in a crate as well, and
- * what that says of it is over.
+ * These codes are stored on disk: only append new ones, and keep them below 64.
+ *
+ * `collection` means that the key's elements are stored as separate records; the sibling's single
+ * byte is the collection type. `chunkOverride` appears only in element records, next to or instead
+ * of the value. It means that a chunk also contains the element and that the chunk's copy is
+ * obsolete.
  */
 export const siblingKind = { value: 1, tombstone: 2, collection: 3, uncrated: 4 } as const;
 export type SiblingKind = (typeof siblingKind)[keyof typeof siblingKind];
 
 export interface Sibling {
   readonly dot: Dot;
-  /** Stamp of the write whose value this is; EXPIRE, PERSIST and GETEX keep the original's. */
+  /**
+   * Timestamp of the write that produced the value, used to rank siblings. EXPIRE, PERSIST and
+   * GETEX preserve it.
+   */
   readonly order: Stamp;
   readonly kind: SiblingKind;
-  /** Wall clock, ms since 1970, a u48; 0 = never. */
+  /** Expiry time in Unix milliseconds (a u48), or 0 for no expiry. */
   readonly expireAtMs: number;
   readonly bytes: Buffer;
 }
 
-/** The replicated state of one (db, key[, element]); no siblings = deleted. */
+/** The replicated state of a key or a collection element. A record without siblings is deleted. */
 export interface Record {
   readonly vv: VersionVector;
-  /** Sorted by dot (actor, then stamp). */
+  /** Sorted by dot (actor, then timestamp). */
   readonly siblings: readonly Sibling[];
 }
 
 export const emptyRecord: Record = { vv: nothingSeen, siblings: [] };
 
 /**
- * Returns `a` itself if `b` has nothing new for it, so that callers can tell that nothing changed.
+ * Merges two copies of a record. Returns `a` itself if `b` adds nothing, so callers can detect a
+ * no-op by identity.
  */
 export function merge(a: Record, b: Record): Record {
   if (a === b) return a;
@@ -84,9 +91,7 @@ export function merge(a: Record, b: Record): Record {
   return unchanged ? a : checked({ vv, siblings });
 }
 
-/**
- * Adds a write that has seen `context`: the siblings that the context covers go, the others stay.
- */
+/** Adds `sibling` and removes the siblings that `context` covers. Concurrent siblings are kept. */
 export function put(record: Record, context: VersionVector, sibling: Sibling): Record {
   const vv = including(join(record.vv, context), sibling.dot);
   return checked({ vv, siblings: withSibling(uncovered(record, context), sibling) });
@@ -97,14 +102,20 @@ export function plainSibling(dot: Dot, bytes: Buffer, expireAtMs = 0): Sibling {
   return { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs, bytes };
 }
 
-/** The same as put(record, record.vv, sibling), for a plain SET, and faster. */
+/**
+ * Fast path for a plain SET: equivalent to `putSibling` with the record's own vector as the
+ * context.
+ */
 export function putCoveringAll(record: Pick<Record, 'vv'>, sibling: Sibling): Record {
-  assert(isStamp(sibling.order), 'an order is a stamp');
-  assert(isExpiry(sibling.expireAtMs), 'an expiry is a u48, 0 for never');
+  assert(isStamp(sibling.order), 'sibling order must be a valid timestamp');
+  assert(isExpiry(sibling.expireAtMs), 'expiry must be a u48, or 0 for none');
   return { vv: including(record.vv, sibling.dot), siblings: [sibling] };
 }
 
-/** Deletes the siblings that `context` covers. This needs no dot: the vector remembers them. */
+/**
+ * Deletes the siblings that `context` covers. No new dot is needed, because the vector still covers
+ * their dots.
+ */
 export function remove(record: Record, context: VersionVector): Record {
   const vv = join(record.vv, context);
   const siblings = uncovered(record, context);
@@ -113,19 +124,21 @@ export function remove(record: Record, context: VersionVector): Record {
 }
 
 /**
- * Replaces one sibling and keeps all others (EXPIRE, PERSIST, GETEX). A context cannot say "this
- * dot and not the actor's earlier ones", and need not: the record's own vector covers the old dot,
- * so a sibling that is missing here is superseded for every replica that merges this record.
+ * Replaces one sibling and keeps the others (EXPIRE, PERSIST, GETEX). A context cannot cover one
+ * dot without also covering the actor's earlier dots, but no context is needed: the record's vector
+ * covers the old dot, so any replica that merges this record treats the missing sibling as
+ * superseded.
  */
 export function replace(record: Record, oldDot: Dot, sibling: Sibling): Record {
   const others = record.siblings.filter(({ dot }) => compareDots(dot, oldDot) !== 0);
-  assert(others.length < record.siblings.length, 'a replaced sibling is in the record');
+  assert(others.length < record.siblings.length, 'the sibling to replace must be in the record');
   return checked({ vv: including(record.vv, sibling.dot), siblings: withSibling(others, sibling) });
 }
 
 /**
- * Removes the actors that have no value left in the record. Safe only if every owner holds exactly
- * this record and no older copy exists anywhere: merging with one would bring its values back.
+ * Prunes the actors that have no sibling from the version vector. This is safe only if every owner
+ * holds exactly this record and no older copy exists, because merging an older copy would resurrect
+ * its values.
  */
 export function pruned(record: Record): Record {
   const { vv, siblings } = record;
@@ -134,7 +147,7 @@ export function pruned(record: Record): Record {
   return checked({ vv: vv.filter(({ actor }) => actors.has(actor)), siblings });
 }
 
-/** The actors that have no value left in the record, and how much it has seen of them. */
+/** Returns the version vector entries of the actors that no longer have a sibling in the record. */
 export function pastOf(record: Record): VersionVector {
   const { vv, siblings } = record;
   if (isUncrated(record)) return nothingSeen;
@@ -143,8 +156,9 @@ export function pastOf(record: Record): VersionVector {
 }
 
 /**
- * The record as if these writes had never been. Safe only once every owner has them in its past and
- * no older copy exists anywhere: merging with one would bring its values back.
+ * Removes all trace of the writes that `prunable` covers. This is safe only once they are
+ * superseded on every owner and no older copy exists, because merging an older copy would resurrect
+ * its values.
  */
 export function withoutPast(record: Record, past: VersionVector): Record {
   const vv = record.vv.filter((entry) => !covered(past, entry));
@@ -152,34 +166,37 @@ export function withoutPast(record: Record, past: VersionVector): Record {
   return checked({ vv, siblings: record.siblings.filter(({ dot }) => !covered(past, dot)) });
 }
 
-/** Its vector says which crates it has seen: without that, what they hold of it would be back. */
+/**
+ * True if this element record overrides a copy in a chunk. Its vector must not be pruned: the
+ * vector identifies the superseded chunks, whose copy of the element would otherwise reappear.
+ */
 function isUncrated({ siblings }: Record): boolean {
   return siblings.some(({ kind }) => kind === siblingKind.uncrated);
 }
 
-/** Says which part of the invariant the record breaks; undefined if it is sound. */
+/** Describes how the record violates the invariant, or returns undefined if it is valid. */
 export function faultOf({ vv, siblings }: Record): string | undefined {
   let previous: Dot | undefined;
   for (const entry of vv) {
-    if (!isDot(entry)) return 'a version vector has a bad dot';
+    if (!isDot(entry)) return 'version vector has an invalid dot';
     if (previous !== undefined && entry.actor <= previous.actor) {
-      return 'a version vector is out of order';
+      return 'version vector is out of order';
     }
     previous = entry;
   }
   previous = undefined;
   let at = 0;
   for (const { dot, order, expireAtMs } of siblings) {
-    if (!isDot(dot)) return 'a sibling has a bad dot';
-    if (!isStamp(order)) return 'a sibling has a bad order';
-    if (!isExpiry(expireAtMs)) return 'a sibling has a bad expiry';
+    if (!isDot(dot)) return 'sibling has an invalid dot';
+    if (!isStamp(order)) return 'sibling has an invalid order timestamp';
+    if (!isExpiry(expireAtMs)) return 'sibling has an invalid expiry';
     if (previous !== undefined && compareDots(dot, previous) <= 0)
       return 'siblings are out of order';
     previous = dot;
     while ((vv[at]?.actor ?? dot.actor) < dot.actor) at += 1;
     const entry = vv[at];
     if (entry?.actor !== dot.actor || entry.stamp < dot.stamp) {
-      return 'a sibling is not covered by its version vector';
+      return 'sibling is not covered by its version vector';
     }
   }
   return undefined;
@@ -206,9 +223,9 @@ function withSibling(siblings: readonly Sibling[], sibling: Sibling): readonly S
 }
 
 /**
- * Chooses between two siblings with one dot. They are the same write, hence equal. If a bug or
- * undetected damage makes them differ, all replicas must still choose the same one: the greater in
- * (order, kind, expiry, bytes).
+ * Chooses between two siblings with the same dot, which should be identical. If a bug or undetected
+ * corruption makes them differ, all replicas must still converge, so the greater (order, kind,
+ * expiry, bytes) wins.
  */
 function oneOf(a: Sibling, b: Sibling): Sibling {
   if (a === b) return a;

@@ -1,8 +1,9 @@
 /**
- * The fast path for the usual write: one new value that supersedes everything the replica holds. It
- * is recognised and made in the encoded form (`record-codec.ts`), without building a Record. If
- * another node coordinated the write, its bytes replace the held ones as they are; if this node
- * does, the new bytes are made from the held ones.
+ * Fast path for the most common write, a simple overwrite: one new value that supersedes everything
+ * the replica holds. Overwrites are detected and built directly in the encoded form
+ * (`record-codec.ts`), without creating a Record. If another node coordinated the write, its bytes
+ * replace the stored bytes unchanged. If this node coordinates, the new bytes are derived from the
+ * stored ones.
  */
 import {
   copyInto,
@@ -19,16 +20,19 @@ import { actorBytes, dotBytes, hasExpiry, readDot, recordFormat } from './record
 import type { Stamp } from './stamp-clock.ts';
 import type { Actor, Dot } from './version-vector.ts';
 
-/** The vector begins behind the format and two varints of one byte each. */
+/** Offset of the version vector, after the format byte and two single-byte varints. */
 const vectorAt = 3;
-/** Records with longer vectors are decoded, so that storage/replica/crowded-records.ts sees them. */
+/**
+ * Records with more actors take the slow path, so that storage/replica/crowded-records.ts sees
+ * them.
+ */
 const actorsMost = 10;
 const expiringValue = siblingKind.value | hasExpiry;
 
 /**
- * Returns the stamp of the value in `incoming`, a record from another node, if it is a usual write
- * over the record that begins at `start` of `held` (undefined: nothing is held). Returns 0 if it is
- * not, and both must be decoded.
+ * If `incoming`, an encoded record from a peer, simply overwrites the record at offset `start` of
+ * `stored`, returns the timestamp of its value. Otherwise returns 0, and both must be decoded and
+ * merged. `stored` is undefined if there is no local record.
  */
 export function successorStamp(incoming: Buffer, held: Buffer | undefined, start: number): Stamp {
   const actors = incoming[1] ?? 0;
@@ -36,7 +40,7 @@ export function successorStamp(incoming: Buffer, held: Buffer | undefined, start
   const isUsual = incoming[0] === recordFormat && actors > 0 && actors <= actorsMost;
   if (!isUsual || incoming[2] !== 1 || !endsInValue(incoming, siblingAt)) return 0;
   const heldActors = held === undefined ? 0 : (held[start + 1] ?? 0);
-  // The vector begins at `vectorAt` only if the number of siblings takes one byte.
+  // The vector starts at `vectorAt` only if the sibling count fits in one byte.
   if (heldActors > actors || (held?.[start + 2] ?? 0) > 127) return 0;
   const place = incoming[siblingAt] ?? 0;
   const stamp = readStamp(incoming, siblingAt + 1);
@@ -61,8 +65,8 @@ export function successorStamp(incoming: Buffer, held: Buffer | undefined, start
 }
 
 /**
- * True if the sibling is a plain value without an order of its own that fills the rest of the
- * bytes.
+ * True if the sibling is a plain value, has no separate order timestamp, and extends to the end of
+ * the buffer.
  */
 function endsInValue(bytes: Buffer, siblingAt: number): boolean {
   const kindAt = siblingAt + 1 + stampBytes;
@@ -82,24 +86,30 @@ function endsInValue(bytes: Buffer, siblingAt: number): boolean {
   }
 }
 
-/** When the value of a usual write expires; 0: never. */
+/** Returns the expiry time of an encoded single-value record, or 0 if it has none. */
 export function expiryIn(record: Buffer): number {
   const kindAt = vectorAt + (record[1] ?? 0) * dotBytes + 1 + stampBytes;
   return record[kindAt] === expiringValue ? readStamp(record, kindAt + 1) : 0;
 }
 
-/** When the one value expires that a record of this node's own making has; 0: never, or others. */
+/**
+ * Returns the expiry time of a locally encoded record. Returns 0 if it has none or is not a simple
+ * single-value record.
+ */
 export function soleExpiry(record: Buffer): number {
   const isUsual = (record[1] ?? 0) <= actorsMost && record[2] === 1;
   return isUsual ? expiryIn(record) : 0;
 }
 
-/** The newest write that a record has seen, if it knows one actor and its one value expires. */
+/**
+ * Returns the only version vector entry of a record with one actor and one expiring value, or
+ * undefined for any other record.
+ */
 export function soleDot(record: Buffer): Dot | undefined {
   return record[1] === 1 && soleExpiry(record) !== 0 ? readDot(record, vectorAt) : undefined;
 }
 
-/** The highest stamp in the vector of a usual write. */
+/** Returns the highest timestamp in the version vector of an encoded single-value record. */
 export function newestSeen(record: Buffer): Stamp {
   const end = vectorAt + (record[1] ?? 0) * dotBytes;
   let newest = 0;
@@ -109,19 +119,20 @@ export function newestSeen(record: Buffer): Stamp {
   return newest;
 }
 
-/** A plain write over a record of this node's own making. */
+/** A plain write that overwrites a locally encoded record. */
 export interface PlainWrite {
-  /** The place of its actor in the vector, from `placeOfActor`. */
+  /** Index of the writing actor in the version vector, from `findActorIndex`. */
   readonly place: number;
   readonly stamp: Stamp;
-  /** Wall clock, ms; 0 = never. */
+  /** Expiry time in Unix milliseconds, or 0 for no expiry. */
   readonly expireAtMs: number;
   readonly bytes: Buffer;
 }
 
 /**
- * The place of this actor in the vector of the record at `start` of `held`. -1 if it is not there
- * with a stamp up to `last`, or the record is not from a usual write.
+ * Returns the index of `actor` in the version vector of the record at offset `start` of `stored`.
+ * Returns -1 if the actor is absent, its timestamp exceeds `last`, or the record has too many
+ * actors or siblings for the fast path.
  */
 export function placeOfActor(held: Buffer, start: number, actor: Actor, last: Stamp): number {
   const actors = held[start + 1] ?? 0;
@@ -133,7 +144,7 @@ export function placeOfActor(held: Buffer, start: number, actor: Actor, last: St
   return -1;
 }
 
-/** Exactly what `writeSuccessor` will write. */
+/** Returns the exact number of bytes that `writeOverwrite` will write. */
 export function successorBytes(held: Buffer, start: number, write: PlainWrite): number {
   const { expireAtMs, bytes } = write;
   const vectorEnd = vectorAt + (held[start + 1] ?? 0) * dotBytes;
@@ -141,7 +152,7 @@ export function successorBytes(held: Buffer, start: number, write: PlainWrite): 
   return vectorEnd + 1 + stampBytes + 1 + expiryBytes + varintBytes(bytes.length) + bytes.length;
 }
 
-/** Writes the record in which the new value replaces all values held. */
+/** Encodes a record in which the new value replaces all stored siblings. */
 export function writeSuccessor(
   target: Buffer,
   offset: number,

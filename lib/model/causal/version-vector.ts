@@ -1,36 +1,39 @@
 /**
- * Version vectors: which writes a record or a client has seen. An actor's stamps only grow, and a
- * record that has seen one of them has seen all earlier ones of that actor for the key (rule: actor
- * lifetime). So one stamp for each actor is enough.
+ * Version vectors, which track the writes that a record or a client has seen. An actor's timestamps
+ * only increase, and a record that has seen one write has seen all of that actor's earlier writes
+ * to the key (rule: actor lifetime), so one timestamp per actor is enough.
  *
- * A vector is an immutable array sorted by actor. Most have one entry, few more than three, so
- * plain loops over both arrays are faster than a map. Nothing is built needlessly: `join` returns
- * one of its arguments where that is the result.
+ * A vector is an immutable array sorted by actor. Most have one entry and few have more than three,
+ * so linear scans are faster than a map. To avoid allocation, `joinVectors` returns one of its
+ * arguments whenever possible.
  *
  *   join(a, b) = join(b, a)     join(a, join(b, c)) = join(join(a, b), c)     join(a, a) = a
- *   covered(join(a, b), dot) = covered(a, dot) or covered(b, dot)
+ *   covers(join(a, b), dot) = covers(a, dot) or covers(b, dot)
  */
 import { assert } from '../../base/assert.ts';
 import { u48Max } from '../../base/bytes.ts';
 import { type Stamp, wallMsOf } from './stamp-clock.ts';
 
-/** A name of a node for its writes to one key: 48 bits, made in storage/records/actor-rule.ts. */
+/** The 48-bit ID under which a node writes a key. Assigned in storage/records/actor-rule.ts. */
 export type Actor = number;
 
-/** Names one write. */
+/** Uniquely identifies a write. */
 export interface Dot {
   readonly actor: Actor;
   readonly stamp: Stamp;
 }
 
-/** actor -> highest stamp seen; sorted by actor, each actor once, stamps above 0. */
+/**
+ * The highest timestamp seen from each actor. Sorted by actor, without duplicates; timestamps are
+ * positive.
+ */
 export type VersionVector = readonly Dot[];
 
 export const nothingSeen: VersionVector = [];
 
 export type Comparison = 'equal' | 'before' | 'after' | 'concurrent';
 
-/** By actor, then by stamp: the canonical order. */
+/** Compares dots in canonical order: by actor, then by timestamp. */
 export function compareDots(a: Dot, b: Dot): number {
   return a.actor - b.actor || a.stamp - b.stamp;
 }
@@ -42,7 +45,9 @@ export function covered(vv: VersionVector, dot: Dot): boolean {
   return false;
 }
 
-/** Compares `a` to `b`. `before`: b has seen all of a and more. */
+/**
+ * Returns the causal order of `a` relative to `b`; 'before' means that `b` strictly dominates `a`.
+ */
 export function compareVersions(a: VersionVector, b: VersionVector): Comparison {
   let aHasMore = false;
   let bHasMore = false;
@@ -69,7 +74,8 @@ export function compareVersions(a: VersionVector, b: VersionVector): Comparison 
 }
 
 /**
- * Pointwise maximum; `a` itself if it has seen all of `b`, else `b` if that has seen all of `a`.
+ * Returns the pointwise maximum. The result is `a` itself if it covers `b`, otherwise `b` itself if
+ * it covers `a`.
  */
 export function join(a: VersionVector, b: VersionVector): VersionVector {
   if (a === b) return a;
@@ -97,7 +103,7 @@ export function join(a: VersionVector, b: VersionVector): VersionVector {
   return joined;
 }
 
-/** The vector with one more write, which must be new to it. */
+/** Returns the vector extended with `dot`, which it must not already cover. */
 export function including(vv: VersionVector, dot: Dot): VersionVector {
   let at = 0;
   for (const entry of vv) {
@@ -106,23 +112,27 @@ export function including(vv: VersionVector, dot: Dot): VersionVector {
   }
   const same = vv[at];
   if (same?.actor !== dot.actor) return vv.length === 0 ? [dot] : vv.toSpliced(at, 0, dot);
-  assert(dot.stamp > same.stamp, 'a write has a stamp above all that its actor gave to the key');
+  assert(
+    dot.stamp > same.stamp,
+    'a write must have a timestamp above all earlier writes of its actor to the key',
+  );
   return vv.length === 1 ? [dot] : vv.with(at, dot);
 }
 
-/** Entries that are the same in both. */
+/** Returns the entries that are identical in both vectors. */
 export function common(a: VersionVector, b: VersionVector): VersionVector {
   const stamps = new Map(b.map(({ actor, stamp }) => [actor, stamp]));
   return a.filter(({ actor, stamp }) => stamps.get(actor) === stamp);
 }
 
 /**
- * Makes a vector from dots in any order, also repeated ones: messages are not trusted to be sorted.
+ * Builds a vector from unsorted and possibly duplicate dots, since incoming messages are not
+ * trusted to be sorted.
  */
 export function makeVersionVector(dots: readonly Dot[]): VersionVector {
   const vv: Dot[] = [];
   for (const dot of [...dots].sort(compareDots)) {
-    assert(isDot(dot), 'a dot is a 48-bit actor and a stamp above 0');
+    assert(isDot(dot), 'a dot must have a 48-bit actor and a positive timestamp');
     if (vv.at(-1)?.actor === dot.actor) vv.pop();
     vv.push(dot);
   }
@@ -137,7 +147,10 @@ export function isStamp(stamp: number): boolean {
   return Number.isSafeInteger(stamp) && stamp > 0;
 }
 
-/** For each actor: its 12 hex digits, and the wall clock of its latest write in ms since 1970. */
+/**
+ * Returns, for each actor, its ID as 12 hex digits and the time of its latest write in Unix
+ * milliseconds.
+ */
 export function describeVersions(vv: VersionVector): readonly (readonly [string, number])[] {
   return vv.map(({ actor, stamp }) => [actor.toString(16).padStart(12, '0'), wallMsOf(stamp)]);
 }

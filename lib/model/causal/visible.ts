@@ -1,9 +1,11 @@
 /**
- * What a reader sees of a record at a moment. Siblings are ordered by (order, stamp, actor), a
- * function of the record alone, so every node picks the same one. Tombstones and expired values
- * take part: when one of them wins, the key reads as missing. A collection wins over all others,
- * because what was added to it since does not show in its order; and of its expiries, which two
- * sides of a split have set, the longest.
+ * Determines which sibling a reader sees. Siblings are ranked by (order, timestamp, actor), which
+ * depends only on the record, so every node picks the same winner. Tombstones and expired values
+ * compete too: if one wins, the key reads as missing.
+ *
+ * A collection beats every other kind, because its order does not reflect elements added later. If
+ * the two sides of a network partition set different expiry times on a collection, the later expiry
+ * wins.
  */
 import { emptyRecord, type Record, type Sibling, siblingKind } from './record.ts';
 import type { Stamp } from './stamp-clock.ts';
@@ -17,7 +19,7 @@ function compareSiblings(a: Sibling, b: Sibling): number {
   return longer || a.order - b.order || a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor;
 }
 
-/** Until when; never is the longest. */
+/** Returns the expiry time for comparison, with "no expiry" sorting last. */
 function lifeOf({ expireAtMs }: Sibling): number {
   return expireAtMs === 0 ? Number.MAX_SAFE_INTEGER : expireAtMs;
 }
@@ -30,14 +32,14 @@ export function winner(siblings: readonly Sibling[]): Sibling | undefined {
   return best;
 }
 
-/** Whether readers of the two records are shown the same write. */
+/** True if both records have the same winning sibling, or both have no siblings. */
 export function showsSame(a: Record, b: Record): boolean {
   const [one, other] = [winner(a.siblings), winner(b.siblings)];
   if (one === undefined || other === undefined) return one === other;
   return compareDots(one.dot, other.dot) === 0;
 }
 
-/** 0 = never. An instant is over as soon as the wall clock shows it. */
+/** True once the clock has reached `expireAtMs`. A value of 0 means no expiry. */
 export function isExpired(expireAtMs: number, nowMs: number): boolean {
   return expireAtMs !== 0 && expireAtMs <= nowMs;
 }
@@ -46,7 +48,7 @@ function isLive(sibling: Sibling, nowMs: number): boolean {
   return sibling.kind !== siblingKind.tombstone && !isExpired(sibling.expireAtMs, nowMs);
 }
 
-/** Whether the key has elements, or had them until its time was over. */
+/** True if the key holds a collection, even an expired one. */
 export function holdsCollection({ siblings }: Record): boolean {
   return siblings.some(({ kind }) => kind === siblingKind.collection);
 }
@@ -57,13 +59,15 @@ export function withoutCollections(record: Record): Record {
   return { vv: record.vv, siblings };
 }
 
-/** What a plain GET shows: the winner if it is a live value. */
+/**
+ * Returns the sibling that a plain GET sees: the winner, unless it is a tombstone or has expired.
+ */
 export function visible(record: Record, nowMs: number): Sibling | undefined {
   const best = winner(record.siblings);
   return best !== undefined && isLive(best, nowMs) ? best : undefined;
 }
 
-/** What DYN.GET shows: every live value, newest first. */
+/** Returns all live siblings, newest first, as DYN.GET reports them. */
 export function liveSiblings(record: Record, nowMs: number): readonly Sibling[] {
   return record.siblings
     .filter((sibling) => isLive(sibling, nowMs))
@@ -71,8 +75,8 @@ export function liveSiblings(record: Record, nowMs: number): readonly Sibling[] 
 }
 
 /**
- * The record as seen after a flush: without siblings whose order is up to the flush stamp, and
- * without a memory of its own if the flush stamp says as much.
+ * Applies a database flush to a record by dropping the siblings ordered at or before the flush
+ * timestamp. The version vector is dropped too if the flush covers the whole record.
  */
 export function withoutFlushed(record: Record, flushStamp: Stamp): Record {
   if (isForgotten(record, flushStamp)) return emptyRecord;
@@ -81,8 +85,8 @@ export function withoutFlushed(record: Record, flushStamp: Stamp): Record {
 }
 
 /**
- * True if the flush stamp alone hides everything the record has seen. A replica may then drop the
- * record, and another replica that still holds it brings nothing back.
+ * True if the flush timestamp covers every write that the record has seen. A replica can then drop
+ * the record, because another replica's copy cannot resurrect anything.
  */
 export function isForgotten({ vv, siblings }: Record, flushStamp: Stamp): boolean {
   return (

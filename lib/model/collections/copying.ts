@@ -1,6 +1,6 @@
 /**
- * A copy of the elements of a key for another one. It is made in short steps, while the elements go
- * on changing: which ones have changed since is known in the end.
+ * Copies a collection's elements for use under another key. The copy runs incrementally while the
+ * source keeps changing, and tracks which elements changed in the meantime.
  */
 import type { CrateWriter } from './crates.ts';
 import { changedMax, type Elements } from './elements.ts';
@@ -8,7 +8,9 @@ import type { Order } from './ordering.ts';
 
 const stepElements = 250;
 
-/** Takes new elements into memory and into crates, in short steps. */
+/**
+ * Adds elements to the destination collection and encodes them into chunks, yielding periodically.
+ */
 export function* crated(
   elements: Iterable<readonly [name: string, value: string]>,
   { into, crates, order }: Destination,
@@ -19,7 +21,7 @@ export function* crated(
     count += 1;
     if (count % stepElements === 0) yield;
   }
-  // Only now: a name may have come twice.
+  // Encode in a second pass, because the input may contain duplicate names.
   for (const { name, value } of into) {
     crates.add(name, value);
     count += 1;
@@ -32,7 +34,7 @@ export function* crated(
 export interface Destination {
   readonly into: Elements;
   readonly crates: CrateWriter;
-  /** One that is going to be needed. */
+  /** A sort order whose index should be built in advance. */
   readonly order: Order | undefined;
 }
 
@@ -64,13 +66,16 @@ export class ElementsCopy {
     if (order !== undefined) yield* into.rank(order);
   }
 
-  /** The names of those that have come, changed or gone; undefined: the copy is of no use. */
+  /**
+   * Returns the names added, changed or removed since the copy started. Returns undefined if the
+   * copy is unusable because the source was replaced or changed too much.
+   */
   changedIn(source: Elements): ReadonlySet<string> | undefined {
     const isUseless = source !== this.#source || this.#changed.size > changedMax;
     return isUseless ? undefined : this.#changed;
   }
 
-  /** Notes no more changes. Call it only when the copy is not going to be taken over again. */
+  /** Stops tracking changes. Call this only when the copy will not be reused. */
   end(): void {
     this.#source.unwatch(this.#changed);
   }

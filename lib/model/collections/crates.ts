@@ -1,14 +1,14 @@
 /**
- * Many elements as the bytes of one record. What is made as a whole (a copy, the result of a
- * command, a dump) is stored in crates, which costs a fraction of a record for each element. An
- * element that is changed afterwards gets a record of its own.
+ * A chunk packs many elements into one record. Collections created in bulk (a copy, a stored
+ * command result, a restored dump) are stored in chunks, which is much cheaper than one record per
+ * element. An element gets its own record when it is later modified.
  *
- *   crate = kind u8 | (name length varint | value length varint | name | value) each
+ *   chunk = kind u8 | (name length varint | value length varint | name | value) each
  */
 import { textIn } from '../../base/bytes.ts';
 import type { Element } from './ordering.ts';
 
-/** Opening one of this size takes a few milliseconds. */
+/** A chunk of this size takes a few milliseconds to decode. */
 const usualBytes = 64 * 1024;
 
 export class CrateWriter {
@@ -16,12 +16,12 @@ export class CrateWriter {
   #crates: Buffer[] = [];
   #text = '';
 
-  /** `kind`: the code of what they are. */
+  /** `kind` is the stored code of the collection type. */
   constructor(kind: number) {
     this.#kind = kind;
   }
 
-  /** How many crates there are to take. */
+  /** Number of completed chunks that `take` would return. */
   get ready(): number {
     return this.#crates.length;
   }
@@ -37,7 +37,7 @@ export class CrateWriter {
     if (this.#text.length >= usualBytes) this.#close();
   }
 
-  /** The last one need not be full. */
+  /** Completes the final, possibly partial, chunk. */
   end(): void {
     if (this.#text.length > 0) this.#close();
   }
@@ -55,7 +55,7 @@ export function kindOf(crate: Buffer): number {
   return crate[0] as number;
 }
 
-/** The elements of a crate, each without its hash. */
+/** Yields the name and value of each element in a chunk. */
 export function* elementsIn(crate: Buffer): Generator<Pick<Element, 'name' | 'value'>> {
   let at = 1;
   const length = (): number => {
@@ -77,7 +77,7 @@ export function* elementsIn(crate: Buffer): Generator<Pick<Element, 'name' | 'va
   }
 }
 
-/** One character for each byte. */
+/** Encodes a varint as a latin1 string. */
 function varintText(value: number): string {
   if (value < 128) return String.fromCharCode(value);
   return String.fromCharCode((value % 128) + 128) + varintText(Math.floor(value / 128));

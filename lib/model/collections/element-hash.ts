@@ -1,4 +1,4 @@
-/** `seed`: clients do not know it, so that they cannot cause collisions on purpose. */
+/** Hashes an element name. `seed` is secret, so clients cannot craft collisions. */
 export function hashOf(name: string, seed: number): number {
   let hash = seed;
   for (let at = 0; at < name.length; at += 1) {

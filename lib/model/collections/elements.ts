@@ -1,10 +1,9 @@
 /**
- * The elements of one key in memory: the fields of a hash, the members of a set, the items of a
- * list. Names and values are text with one character for each byte, which has the order of the
- * bytes.
+ * The in-memory elements of one key: hash fields, set members, list items and so on. Names and
+ * values are latin1 strings, so they compare in byte order.
  *
- * They are listed in the order in which they came, as Redis does for short collections. An order
- * with ranks is made when it is first asked for, and kept from then on.
+ * Iteration follows insertion order, as in small Redis collections. A sorted index is built on
+ * first use and maintained from then on.
  */
 import { hashedCharsMax } from '../../base/hashable.ts';
 import { hashOf } from './element-hash.ts';
@@ -14,21 +13,29 @@ import type { Element, Order } from './ordering.ts';
 import { Ranked } from './ranked.ts';
 import { SlabStore } from './slab-store.ts';
 
-/** More elements than that are kept in slabs; below an eighth of it they are objects again. */
+/**
+ * A collection moves to slabs above this many elements, and back to a map below one eighth of it.
+ */
 const usualMapMax = 4096;
-/** The same once there was a name that a `Map` does not hash. */
+/** Lower threshold that applies once a name has been too long for a `Map` to hash. */
 const unhashedMapMax = 64;
 
-/** Slabs are laid out anew once they hold less than this part of the most that they have held. */
+/** A slab store is rebuilt when it shrinks below this fraction of its peak size. */
 const shrunkTo = 1 / 64;
 
-/** Approximate memory of an order over a `MapStore`. A `SlabStore` counts its order itself. */
+/**
+ * Approximate memory used by a sorted index over a `MapStore`. A `SlabStore` accounts for its own
+ * index.
+ */
 const orderBaseBytes = 1500;
 const orderItemBytes = 24;
 
 const hashes = 2 ** 32;
 
-/** If more have changed, all have to be looked at. */
+/**
+ * Maximum number of changed names that a watcher tracks. Beyond this, it must examine every
+ * element.
+ */
 export const changedMax = 5000;
 
 export class Elements {
@@ -39,15 +46,15 @@ export class Elements {
   #mostInStore = 0;
   #serials = 0;
   #orders: { [order in Order]?: Ranked } = {};
-  /** The same as a list, for what changes all of them. */
+  /** The same indexes as an array, for updates that touch all of them. */
   #kept: readonly Ranked[] = [];
-  /** What was looked for last: most changes come right behind a look. */
+  /** Caches the last lookup, because most updates directly follow a lookup of the same name. */
   #lastName: string | undefined;
   #lastItem: unknown;
-  /** Each gets the names of the elements that change. */
+  /** Sets that collect the names of changed elements; see `watch`. */
   #watching: readonly Set<string>[] = [];
 
-  /** `seed`: of the hashes; clients do not know it. */
+  /** `seed` is the secret seed for hashing element names. */
   constructor(seed = 0, mapMax = usualMapMax) {
     this.#seed = seed;
     this.#mapMax = mapMax;
@@ -57,7 +64,7 @@ export class Elements {
     return this.#store.size;
   }
 
-  /** The memory that they take, roughly. */
+  /** Approximate memory usage in bytes. */
   get bytes(): number {
     const orderBytes = this.#isInSlabs ? 0 : orderBaseBytes + this.size * orderItemBytes;
     return this.#store.bytes + this.#kept.length * orderBytes;
@@ -71,7 +78,7 @@ export class Elements {
     return this.#store.get(name);
   }
 
-  /** Returns the value before; undefined: the element is new. */
+  /** Sets an element and returns its previous value, or undefined if it is new. */
   set(name: string, value: string): string | undefined {
     const store = this.#store;
     const item = this.#find(name);
@@ -89,7 +96,10 @@ export class Elements {
     return before;
   }
 
-  /** As `set`, for a name that is certainly not there. `serial`: that of one that comes back. */
+  /**
+   * Like `set`, for a name known to be absent. Pass `serial` to restore an element to its original
+   * position.
+   */
   add(name: string, value: string, serial: number = this.#serials++): void {
     if (this.#watching.length > 0) this.#note(name);
     if (name.length > hashedCharsMax) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
@@ -100,18 +110,18 @@ export class Elements {
     for (const order of this.#kept) order.add(item, element);
   }
 
-  /** Returns the value that it had; undefined: there was none. */
+  /** Removes an element and returns its value, or undefined if it did not exist. */
   delete(name: string): string | undefined {
     return this.take(name)?.value;
   }
 
-  /** Undoes the last `take`: the element is listed where it was. */
+  /** Undoes the last `take`, restoring the element's position in iteration order. */
   putBack({ name, value, serial }: Element): void {
     if (this.has(name)) this.set(name, value);
     else this.add(name, value, serial);
   }
 
-  /** As `delete`, but returns the element. */
+  /** Like `delete`, but returns the whole element. */
   take(name: string): Element | undefined {
     const store = this.#store;
     const item = this.#find(name);
@@ -122,13 +132,17 @@ export class Elements {
     for (const order of this.#kept) order.remove(item, element);
     store.remove(item);
     this.#lastName = undefined;
-    // Few among many places are hard to draw from, and memory goes only with the slabs.
+    // Rebuild a sparse store: random sampling slows down, and its memory is only freed by replacing
+    // it.
     const fewest = Math.max(this.#mapMax / 8, Math.floor(this.#mostInStore * shrunkTo));
     if (this.#isInSlabs && this.size < fewest) this.#changeStore(this.size >= this.#mapMax);
     return element;
   }
 
-  /** Adds the names of elements that come, change or go, until there are more than `changedMax`. */
+  /**
+   * Collects the names of added, changed and removed elements in `changed`, until it exceeds
+   * `maxTrackedChanges`.
+   */
   watch(changed: Set<string>): void {
     this.#watching = [...this.#watching, changed];
   }
@@ -153,8 +167,9 @@ export class Elements {
   }
 
   /**
-   * About so many of them, from this hash on, and the hash to go on from; 0: that was all. One that
-   * is there throughout is found once, whatever comes and goes.
+   * Returns about `count` elements starting at the hash cursor `from`, and the next cursor (0 at
+   * the end). An element that exists for the whole scan is returned exactly once, regardless of
+   * other changes.
    */
   page(from: number, count: number): { readonly next: number; readonly page: readonly Element[] } {
     const width = Math.ceil((hashes * count) / this.size);
@@ -172,7 +187,10 @@ export class Elements {
     return this.#orders[order] !== undefined;
   }
 
-  /** Valid until the next change. */
+  /**
+   * Returns the sorted index for `order`, building it if necessary. The result is valid until the
+   * next modification.
+   */
   ranked(order: Order): Ranked {
     const known = this.#orders[order];
     if (known !== undefined) return known;
@@ -180,15 +198,18 @@ export class Elements {
     return this.#orders[order] as Ranked;
   }
 
-  /** Makes an order ahead, in short steps, between which no element may change. */
+  /**
+   * Builds a sorted index incrementally. The collection must not change until the generator
+   * finishes.
+   */
   *rank(order: Order): Generator<void> {
     this.#orders[order] = yield* Ranked.of(this.#store.ordering(order), this.#store);
     this.#kept = Object.values(this.#orders);
   }
 
   /**
-   * `count` different elements, or all, each as likely as any other. `below(n)`: a random integer
-   * of 0..n-1.
+   * Returns up to `count` distinct elements, chosen uniformly at random. `randomBelow` must return
+   * a random integer in [0, limit).
    */
   sample(count: number, below: (limit: number) => number): readonly Element[] {
     return this.#store.sample(count, below);

@@ -1,12 +1,12 @@
-/** The elements of a usual collection: an object for each, found by its name. */
+/** Element storage for small collections: one object per element, in a map keyed by name. */
 import { fetched } from '../../base/prefetch.ts';
 import type { ElementStore } from './element-store.ts';
 import { compareTexts, type Element, type Order, type Ordering, prefixes } from './ordering.ts';
 import { Sampler } from './sampler.ts';
 
-/** What an element takes beside its name and value, roughly. */
+/** Approximate memory per element, excluding its name and value. */
 const overheadBytes = 140;
-/** Deleted elements that the sampler may hold, beside as many as there are others. */
+/** The sampler is discarded when its deleted elements outnumber the live ones by more than this. */
 const spareElements = 1000;
 
 interface Changeable extends Element {
@@ -21,7 +21,7 @@ const compares: { readonly [order in Order]: (a: Element, b: Element) => number 
 const itself = (element: Element): Element => element;
 const hasValue = (element: Element, value: string): boolean => element.value === value;
 
-/** Neighbours by rank lie anywhere in memory. */
+/** Loads the elements into the CPU cache, since adjacent ranks are scattered in memory. */
 function fetch(elements: readonly Element[]): void {
   let sum = 0;
   for (const { name } of elements) sum += name.length;
@@ -38,9 +38,9 @@ const orderings = Object.fromEntries(
 export class MapStore implements ElementStore<Changeable> {
   #byName = new Map<string, Changeable>();
   #lastSerial = 0;
-  /** An element that has come back is not in its place yet. */
+  /** True if a restored element has left the map out of insertion order. */
   #isShuffled = false;
-  /** Made for the first that is drawn at random. */
+  /** Created on the first call to `sample`. */
   #sampler: Sampler | undefined;
   #textBytes = 0;
 

@@ -1,15 +1,20 @@
 /**
- * Sorts many numbers in short steps: first pieces of them, then two pieces at a time are merged.
- * They go by their size, or by what they stand for.
+ * An incremental merge sort for large number arrays. It sorts short runs and then merges them
+ * pairwise, yielding between steps. The order is numeric unless a comparator is given.
  */
 type Compare = (a: number, b: number) => number;
 
-/** Numbers that are merged, or sorted by their size, in one step. */
+/** Number of values merged or numerically sorted per step. */
 const sortedAtOnce = 8192;
-/** The same for what takes longer to compare: sorting so many takes ten comparisons for each. */
+/**
+ * Number of values sorted per step with a comparator, which is slower. A run of this length needs
+ * about ten comparisons per value.
+ */
 const comparedAtOnce = 1024;
 
-/** `compare`: left out, they go by their size. The answer may lie in the array itself. */
+/**
+ * Sorts by `compare`, or numerically if it is omitted. The result may be the input array itself.
+ */
 export function* sortedNumbers(
   numbers: Float64Array<ArrayBuffer>,
   compare?: Compare,
@@ -30,7 +35,7 @@ export function* sortedNumbers(
   return source;
 }
 
-/** Merges the sorted pieces of this length that begin at `from`. */
+/** Merges two adjacent sorted runs of length `runLength`, starting at `from`. */
 function* merge(
   source: Float64Array,
   target: Float64Array,

@@ -1,42 +1,41 @@
 /**
- * What an order goes by. Most of the time of a search goes into waiting for memory, so the
- * beginnings of what is compared lie side by side as numbers (ranked.ts), and an element itself is
- * looked at only where they are equal.
+ * Sort orders for collection elements. Cache misses dominate search time, so the index (ranked.ts)
+ * stores a numeric prefix of each sort key in a contiguous array and reads the element only when
+ * prefixes are equal.
  *
- * Two orders are enough for all types, because names and values are made so that their bytes have
- * the order that is needed:
+ * Two orders suffice for all types, because names and values use order-preserving encodings:
  *
- *   name    positions of a list, ids of a stream
- *   value   scores of a sorted set, then names
+ *   name    list positions, stream IDs
+ *   value   sorted set scores, with ties broken by name
  */
 
-/** An element of a collection: its bytes as text, one character for each (latin1). */
+/** A collection element. The name and value are latin1 strings, one character per byte. */
 export interface Element {
   readonly name: string;
   readonly value: string;
-  /** Any 32 bits that follow from the name. */
+  /** A 32-bit hash of the name. */
   readonly hash: number;
-  /** Counts the elements of a collection as they came; left out: its store has its own way. */
+  /** Insertion sequence number. Absent if the store tracks iteration order by other means. */
   readonly serial?: number;
 }
 
 export type Order = 'name' | 'value';
 
-/** `T` stands for an element that is there. */
+/** Comparison and access functions for one sort order. `T` is a handle to a stored element. */
 export interface Ordering<T> {
   /**
-   * A number below 2^53 that never has another order than `compare`; it may be equal where that
-   * differs.
+   * Returns a numeric prefix (below 2^53) of the sort key. Prefixes never contradict `compare`, but
+   * different elements may share one.
    */
   prefixOf(element: Element): number;
-  /** The same of one that is there. */
+  /** Like `prefixOf`, for a stored element. */
   prefixAt(item: T): number;
-  /** Below 0: the first one comes before the other. */
+  /** Returns a negative number if `item` sorts before `element`. */
   compare(item: T, element: Element): number;
   read(item: T): Element;
-  /** Whether it has this value, for which it need not be read. */
+  /** Tests the item's value without materializing the element. */
   hasValue(item: T, value: string): boolean;
-  /** Reads ahead what `read` will need (base/prefetch.ts). */
+  /** Loads the memory that `read` will access into the CPU cache (base/prefetch.ts). */
   fetch(items: readonly T[]): void;
 }
 
@@ -49,7 +48,7 @@ export const prefixes: { readonly [order in Order]: (element: Element) => number
   value: ({ value }) => firstBits(value),
 };
 
-/** The first 53 bits, as many as a number holds. */
+/** Returns the first 53 bits of the string, the most that a double holds exactly. */
 function firstBits(text: string): number {
   return bitsOf(
     codeAt(text, 0),
@@ -66,7 +65,7 @@ function codeAt(text: string, at: number): number {
   return at < text.length ? text.charCodeAt(at) & 0xff : 0;
 }
 
-/** The same of text as bytes. */
+/** Like `sortPrefix`, for a range of a buffer. */
 export function firstBitsIn(bytes: Buffer, start: number, end: number): number {
   const byteAt = (at: number): number => (start + at < end ? (bytes[start + at] as number) : 0);
   return bitsOf(byteAt(0), byteAt(1), byteAt(2), byteAt(3), byteAt(4), byteAt(5), byteAt(6));

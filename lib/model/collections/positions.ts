@@ -1,35 +1,37 @@
 /**
- * The positions of the items of a list: the names of its elements, whose bytes sort as the items
- * do. Part of the stored format.
+ * List positions. Each list item is an element whose name is its position, and positions sort
+ * bytewise in list order. This encoding is part of the storage format.
  *
- *   position = step, or several      `abc` comes before `abcdef`, and that before `abd`
- *   step     = number | mark         7 and 6 bytes
+ *   position = one or more segments    `abc` sorts before `abcdef`, which sorts before `abd`
+ *   segment  = number | nonce          7 and 6 bytes
  *
- * What is pushed to the right end has the time as its number, and to the left end minus the time.
- * So positions stay short however long a queue is in use, and what was pushed on two sides of a
- * split lies in the order in which it came. The mark is random, like an actor: two items never have
- * the same position.
+ * A push to the right uses the current time as the number, and a push to the left uses the negated
+ * time. Positions therefore stay short however long a queue is in use, and items pushed on both
+ * sides of a network partition merge in time order. The random nonce keeps positions unique.
  *
- * An item between two others takes a free number between theirs, or else one more step behind the
- * left one. Numbers are taken at a distance, so going on at the same place needs no further steps.
+ * An item inserted between two others takes a free number between theirs or, if there is none,
+ * extends the left position by a segment. Numbers are spaced out so that repeated inserts at the
+ * same point need no more segments.
  */
 import { mapKey, room, stampBytes, writeStamp, writeU48 } from '../../base/bytes.ts';
 
 const stepBytes = stampBytes + 6;
-/** Numbers lie between this and its negative. */
+/** Upper bound on the absolute value of a segment number. */
 const numberMax = 2 ** 52;
-/** A node would have to push 256 items in each millisecond to be ahead of the clock. */
+/** Positions run ahead of the clock only if a node pushes more than 256 items per millisecond. */
 const numbersPerMs = 256;
-/** Between an item and the next one inserted beside it, where there is room. */
+/** Preferred gap between an inserted item and its neighbour. */
 const distance = 2 ** 20;
 
-/** The position of an item that is pushed behind the last one; undefined: the list is empty. */
+/**
+ * Returns the position for an item pushed at the tail. `last` is undefined if the list is empty.
+ */
 export function positionAfter(last: string | undefined, nowMs: number, mark: number): string {
   const now = nowMs * numbersPerMs;
   return step(last === undefined ? now : Math.max(now, numberAt(last, 0) + 1), mark);
 }
 
-/** The elements of a new list with these items. `mark` draws one for each. */
+/** Assigns positions to the items of a new list, calling `nonce` once per item. */
 export function* itemsFrom(
   items: readonly string[],
   nowMs: number,
@@ -42,13 +44,13 @@ export function* itemsFrom(
   }
 }
 
-/** The position of an item that is pushed before the first one. */
+/** Returns the position for an item pushed at the head. */
 export function positionBefore(first: string | undefined, nowMs: number, mark: number): string {
   const now = -nowMs * numbersPerMs;
   return step(first === undefined ? now : Math.min(now, numberAt(first, 0) - 1), mark);
 }
 
-/** A position between two different ones. */
+/** Returns a position that sorts strictly between `left` and `right`, which must differ. */
 export function positionBetween(left: string, right: string, mark: number): string {
   let at = 0;
   while (left.length > at && left.startsWith(right.slice(at, at + stepBytes), at)) at += stepBytes;

@@ -1,8 +1,8 @@
 /**
- * Elements in an order, with their ranks: a list of short sorted runs. Finding a place is a binary
- * search, and adding or removing moves a few dozen neighbours, so a million elements cost little
- * more than a thousand. Most of the time of a search would go into waiting for memory, so it goes
- * by numbers that lie side by side (ordering.ts).
+ * A sorted index of elements with access by rank, stored as a list of short sorted runs. A lookup
+ * is a binary search, and an insert or delete shifts a few dozen neighbours, so a million elements
+ * cost little more per operation than a thousand. To avoid cache misses, searches compare
+ * contiguous numeric prefixes (ordering.ts).
  */
 import { assert } from '../../base/assert.ts';
 import { fetched } from '../../base/prefetch.ts';
@@ -10,38 +10,37 @@ import type { Element, Ordering } from './ordering.ts';
 import { RunningTotals } from './running-totals.ts';
 import { type Sorted, sorted } from './sorting.ts';
 
-/** Places that lie side by side for a run; when all are taken it is split. */
+/** Number of contiguous array entries reserved for each run. A full run is split. */
 const runMax = 128;
-/** Places of a run that are taken at first where many elements come at once. */
+/** Number of elements per run after a bulk load. */
 const runUsual = 96;
-/** All is laid out anew when there are more places than this for each element, and some. */
+/** The index is compacted when it has roughly more than this many array entries per element. */
 const placesMax = 8;
-/** Numbers in a line of the processor's caches. */
 const lineNumbers = 8;
 
-/** Elements of a range that are fetched at a time. */
+/** Number of elements prefetched at a time during a range read. */
 const pageMax = 32;
 
-/** The places from `from` up to, not including, `to` are taken; `start` is the first of all. */
+/** A run's reserved space begins at offset `start`; its elements occupy [from, to). */
 interface Run {
   readonly start: number;
   from: number;
   to: number;
 }
 
-/** `T` stands for an element where they are kept. */
+/** `T` is the element store's handle type. */
 export class Ranked<T = unknown> {
   readonly #ordering: Ordering<T>;
-  /** The elements of all runs, by place. */
+  /** The elements of all runs, indexed by offset. */
   #items: (T | undefined)[] = [];
-  /** Their prefixes. */
+  /** The sort prefix of each entry in `#items`. */
   #prefixes = new Float64Array(lineNumbers);
   #runs: Run[] = [];
   /** The prefix of the last element of each run. */
   #ends: number[] = [];
-  /** Where runs began that are gone. */
+  /** Start offsets of removed runs, available for reuse. */
   #free: number[] = [];
-  /** The running totals of the runs' lengths; undefined after a run has come or gone. */
+  /** Prefix sums of the run lengths. Rebuilt lazily after a run is added or removed. */
   #totals: RunningTotals | undefined;
   #size = 0;
 
@@ -49,7 +48,7 @@ export class Ranked<T = unknown> {
     this.#ordering = ordering;
   }
 
-  /** Begins with these items, in short steps, between which none of them may change. */
+  /** Builds an index incrementally. The items must not change until the generator finishes. */
   static *of<T>(ordering: Ordering<T>, items: Iterable<T>): Generator<void, Ranked<T>> {
     const ranked = new Ranked(ordering);
     yield* ranked.#layOut(yield* sorted(ordering, items));
@@ -60,12 +59,12 @@ export class Ranked<T = unknown> {
     return this.#size;
   }
 
-  /** `element`: what the item stands for. */
+  /** Inserts `item`, the handle of `element`. */
   add(item: T, element: Element): void {
     const prefix = this.#ordering.prefixOf(element);
     const last = this.#runs.at(-1) ?? this.#begin(0, 0);
     const first = this.#runs[0] as Run;
-    // Queues change at their ends, which need no search.
+    // Fast path for queues: an insert at either end needs no search.
     if (this.#size === 0 || this.#isBefore(last.to - 1, element, prefix)) {
       this.#addAt(this.#runs.length - 1, last.to, item, prefix);
     } else if (!this.#isBefore(first.from, element, prefix)) {
@@ -83,7 +82,10 @@ export class Ranked<T = unknown> {
     else this.#insert(...this.#split(at, place), item, prefix);
   }
 
-  /** It must be there, and `element` as it was when it was added. */
+  /**
+   * Removes an item that must be in the index. `element` must have the sort key that it was added
+   * with.
+   */
   remove(item: T, element: Element): void {
     const first = this.#placeOf(0);
     const last = this.#placeOf(this.#size - 1);
@@ -94,7 +96,10 @@ export class Ranked<T = unknown> {
       const at = this.#runOf(element, prefix);
       const run = this.#runs[at];
       const place = run === undefined ? -1 : this.#placeIn(run, element, prefix);
-      assert(this.#items[place] === item, 'an element is where its order says');
+      assert(
+        this.#items[place] === item,
+        'element is missing from its position in the sorted index',
+      );
       this.#removeAt(at, place);
     }
   }
@@ -123,7 +128,7 @@ export class Ranked<T = unknown> {
     }
   }
 
-  /** undefined beyond the ends. */
+  /** Returns the element at `rank`, or undefined if the rank is out of range. */
   at(rank: number): Element | undefined {
     if (rank < 0 || rank >= this.#size) return undefined;
     return this.#ordering.read(this.#items[this.#placeOf(rank)] as T);
@@ -136,7 +141,7 @@ export class Ranked<T = unknown> {
     return (this.#runs[at] as Run).from + rank - this.#ranks().before(at);
   }
 
-  /** How many elements come before this one, which need not be there itself. */
+  /** Returns the number of elements that sort before `element`, which need not be in the index. */
   rankOf(element: Element): number {
     const prefix = this.#ordering.prefixOf(element);
     const at = this.#runOf(element, prefix);
@@ -145,12 +150,15 @@ export class Ranked<T = unknown> {
     return this.#ranks().before(at) + this.#placeIn(run, element, prefix) - run.from;
   }
 
-  /** The elements from one rank up to, not including, another; in reverse: from the last on. */
+  /** Yields the elements with ranks in [from, to), in descending order if `reverse` is set. */
   *range(from = 0, to = this.#size, reverse = false): Generator<Element> {
     for (const page of this.#pages(from, to, reverse)) yield* page;
   }
 
-  /** The ranks of those with this value, among so many from the first on, or from the last. */
+  /**
+   * Yields the ranks of the elements equal to `value` among the first `count` elements, or the last
+   * `count` if `reverse` is set.
+   */
   *ranksOf(value: string, reverse = false, count = this.#size): Generator<number> {
     const runs = this.#runs;
     let passed = 0;
@@ -163,7 +171,7 @@ export class Ranked<T = unknown> {
     }
   }
 
-  /** As `range`, if all of them are needed. */
+  /** Like `range`, but returns an array. */
   slice(from: number, to: number, reverse = false): readonly Element[] {
     const only = to - from === 1 ? this.at(from) : undefined;
     if (only !== undefined) return [only];
@@ -212,7 +220,7 @@ export class Ranked<T = unknown> {
     return this.#items.slice(from, to) as T[];
   }
 
-  /** All anew; they are in order. */
+  /** Rebuilds the index from sorted items. */
   *#layOut({ items, prefixes }: Sorted<T>): Generator<void> {
     this.#items = [];
     this.#runs = [];
@@ -232,14 +240,14 @@ export class Ranked<T = unknown> {
     }
   }
 
-  /** Whether the element at this place comes before the other one. */
+  /** True if the item at `offset` sorts before `element`. */
   #isBefore(place: number, element: Element, prefix: number): boolean {
     const found = this.#prefixes[place] as number;
     if (found !== prefix) return found < prefix;
     return this.#ordering.compare(this.#items[place] as T, element) < 0;
   }
 
-  /** The first run that does not end before the element. */
+  /** Returns the index of the first run whose last item does not sort before `element`. */
   #runOf(element: Element, prefix: number): number {
     return firstFrom(this.#ends, 0, this.#ends.length, prefix, (at) => {
       const last = this.#items[(this.#runs[at] as Run).to - 1] as T;
@@ -247,10 +255,13 @@ export class Ranked<T = unknown> {
     });
   }
 
-  /** The first place of a run that is not before the element; `to` if all are. */
+  /**
+   * Returns the first offset in the run whose item does not sort before `element`, or `to` if there
+   * is none.
+   */
   #placeIn({ from, to }: Run, element: Element, prefix: number): number {
     const prefixes = this.#prefixes;
-    // All at once, because each step of the search would wait for its own.
+    // Prefetch the whole run, so that the binary search does not miss the cache at every step.
     let sum = 0;
     for (let at = from; at < to; at += lineNumbers) sum += prefixes[at] as number;
     fetched(sum);
@@ -259,7 +270,7 @@ export class Ranked<T = unknown> {
     });
   }
 
-  /** Puts an element before that at `place`, in a run that has room. */
+  /** Inserts an item before `offset` in a run that is not full. */
   #insert(at: number, place: number, item: T, prefix: number): void {
     const run = this.#runs[at] as Run;
     const isFullBehind = run.to === run.start + runMax;
@@ -276,10 +287,10 @@ export class Ranked<T = unknown> {
     this.#totals?.change(at, 1);
   }
 
-  /** Makes room in a full run; returns the run and the place that `place` has by then. */
+  /** Splits a full run. Returns the run index and offset of the insertion point after the split. */
   #split(at: number, place: number): [at: number, place: number] {
     const run = this.#runs[at] as Run;
-    // At both ends a run is left full: elements come in order there.
+    // Inserts at either end tend to be sequential, so leave the run full and start a new one.
     if (at === this.#runs.length - 1 && place === run.to) {
       return [at + 1, this.#begin(at + 1, 0).to];
     }
@@ -297,7 +308,7 @@ export class Ranked<T = unknown> {
     return place <= cut ? [at, place] : [at + 1, next.from + place - cut];
   }
 
-  /** A run without elements. The first that it gets goes to this place of it, or before that. */
+  /** Inserts an empty run at index `at`. It grows from `offset` within its reserved space. */
   #begin(at: number, place: number): Run {
     const start = this.#free.pop() ?? this.#runs.length * runMax;
     const run = { start, from: start + place, to: start + place };
@@ -314,7 +325,7 @@ export class Ranked<T = unknown> {
     this.#totals = undefined;
   }
 
-  /** Moves the elements from `from` up to, not including, `to` by one place. */
+  /** Shifts the items in [from, to) by one position. */
   #move(from: number, to: number, by: 1 | -1): void {
     if (from === to) return;
     this.#holdPlaces(to + 1);
@@ -342,8 +353,8 @@ export class Ranked<T = unknown> {
 }
 
 /**
- * The first place from `first` up to, not including, `end` that is not before the prefix;
- * `isBefore` decides where they are equal.
+ * Returns the first index in [first, end) that does not sort before `prefix`. `isBefore` breaks
+ * ties between equal prefixes.
  */
 function firstFrom(
   prefixes: ArrayLike<number>,

@@ -1,7 +1,6 @@
 /**
- * The sums of the first counts in a row of them, changed and asked for in a few steps however long
- * the row is (a Fenwick tree): entry i, counted from 1, is the sum of the counts that end there, as
- * many of them as the lowest bit of i says.
+ * A Fenwick tree: prefix sums over an array of counts, with O(log n) updates and queries. Entry i
+ * (1-based) is the sum of the lowestBit(i) counts that end at i.
  */
 export class RunningTotals {
   readonly #sums: number[];
@@ -15,7 +14,7 @@ export class RunningTotals {
     this.#sums = sums;
   }
 
-  /** Adds to the count at this place. */
+  /** Adds `delta` to the count at `index`. */
   change(place: number, by: number): void {
     const sums = this.#sums;
     for (let at = place + 1; at < sums.length; at += lowestBit(at)) {
@@ -23,14 +22,14 @@ export class RunningTotals {
     }
   }
 
-  /** The sum of all counts before this place. */
+  /** Returns the sum of all counts before `index`. */
   before(place: number): number {
     let total = 0;
     for (let at = place; at > 0; at -= lowestBit(at)) total += this.#sums[at] as number;
     return total;
   }
 
-  /** The place whose count the unit of this number belongs to: `before` it are at most so many. */
+  /** Returns the highest index for which `sumBefore` is at most `rank`. */
   placeOf(number: number): number {
     const sums = this.#sums;
     let place = 0;

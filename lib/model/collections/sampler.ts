@@ -1,7 +1,6 @@
 /**
- * Elements to draw from at random, in an array of any order. One that has been deleted stays until
- * it is drawn, and is thrown away then: neither a draw nor a change looks through the others, and
- * those that are left are equally likely.
+ * Samples elements uniformly from an unordered array. Deletion is lazy: a deleted element is
+ * discarded when it is next drawn, so neither sampling nor updates scan the array.
  */
 import type { Element } from './ordering.ts';
 
@@ -12,7 +11,7 @@ export class Sampler {
     this.#elements = [...elements];
   }
 
-  /** The number of elements, deleted ones that are still held included. */
+  /** Number of entries, including deleted elements that have not been discarded yet. */
   get size(): number {
     return this.#elements.length;
   }
@@ -21,14 +20,17 @@ export class Sampler {
     this.#elements.push(element);
   }
 
-  /** `count` different ones, or all. `below(n)`: a random integer of 0..n-1. */
+  /**
+   * Returns up to `count` distinct live elements. `randomBelow` must return a random integer in [0,
+   * limit).
+   */
   sample(
     count: number,
     below: (limit: number) => number,
     isThere: (element: Element) => boolean,
   ): readonly Element[] {
     const elements = this.#elements;
-    // Those that are drawn lie in front.
+    // Partial Fisher-Yates shuffle: drawn elements move to the front.
     let drawn = 0;
     while (drawn < count && drawn < elements.length) {
       const at = drawn + below(elements.length - drawn);

@@ -1,7 +1,7 @@
 /**
- * The scores of sorted sets as values of their elements: 8 bytes as text whose order is the order
- * of the scores. They are the bytes of the double, the highest first; with the sign bit set for a
- * positive score, and all bits turned over for a negative one. Part of the stored format.
+ * Order-preserving encoding of sorted set scores as 8-byte latin1 strings. The bytes are the
+ * big-endian double, with the sign bit set for a positive score and all bits inverted for a
+ * negative one. This encoding is part of the storage format.
  *
  *   -inf  00 0f ff ff ff ff ff ff       0    80 00 00 00 00 00 00 00
  *   -1    40 0f ff ff ff ff ff ff       1    bf f0 00 00 00 00 00 00
@@ -11,7 +11,7 @@ import { textIn } from '../../base/bytes.ts';
 const bytes = Buffer.alloc(8);
 const signBit = 0x80;
 
-/** -0 is kept as 0, which is the same score. `score` is a number. */
+/** Normalizes -0 to 0, which is the same score. `score` must not be NaN. */
 export function valueOfScore(score: number): string {
   bytes.writeDoubleBE(score + 0);
   turn(byteAt(0) >= signBit);

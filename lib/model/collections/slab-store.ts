@@ -1,7 +1,7 @@
 /**
- * The elements of a large collection, without an object for each: a million of them cost the
- * garbage collector nothing and take less than half the memory, and finding one waits for memory
- * only twice. Each has a number for as long as it is there, which stands for it in orders.
+ * Element storage for large collections, without an object per element. A million elements add no
+ * garbage collection work and use less than half the memory, and a lookup costs two cache misses.
+ * Each element has a stable integer ID, which sorted indexes use as its handle.
  */
 import { PlaceIndex } from '../../base/place-index.ts';
 import { fetched } from '../../base/prefetch.ts';
@@ -10,12 +10,12 @@ import type { ElementStore } from './element-store.ts';
 import { type Element, firstBitsIn, type Order, type Ordering, prefixes } from './ordering.ts';
 import { Slabs } from './slabs.ts';
 
-/** An index for each beginning of a hash, so that none takes long to grow. */
+/** The hash index is sharded by the top bits of the hash, so that no single resize takes long. */
 const indexShift = 24;
 const indexCount = 2 ** (32 - indexShift);
 const indexHashes = 2 ** indexShift;
 const firstPairs = 32;
-/** What an element takes beside its bytes: in an index, as a number, and in an order. */
+/** Approximate memory per element for its hash index entry, ID and sorted index entry. */
 const overheadBytes = 50;
 const firstNumbers = 4096;
 const nowhere = 2 ** 32 - 1;
@@ -25,16 +25,19 @@ export class SlabStore implements ElementStore<number> {
   readonly #seed: number;
   readonly #slabs: Slabs;
   readonly #indexes = Array.from({ length: indexCount }, () => new PlaceIndex(firstPairs));
-  /** By the numbers of the elements. */
+  /** Slab address of each element, indexed by ID. */
   #places = new Uint32Array(firstNumbers);
-  /** How many numbers have been given out. */
+  /** Number of IDs allocated so far, including freed ones. */
   #numbers = 0;
   readonly #freeNumbers: number[] = [];
-  /** Read or added last, if it is short: a pop removes that one next, a push goes on from it. */
+  /**
+   * Caches the last element read or added, if it is small. A pop removes it next, and a push
+   * derives the next position from it.
+   */
   #last: Element | undefined;
   #lastNumber = -1;
 
-  /** `seed`: of the hashes. */
+  /** `seed` is the seed for hashing element names. */
   constructor(seed: number) {
     this.#seed = seed;
     this.#slabs = new Slabs({
@@ -165,7 +168,7 @@ export class SlabStore implements ElementStore<number> {
     }
   }
 
-  /** -1: there is none of this name. */
+  /** Returns the slab address of the named element, or -1 if it does not exist. */
   #placeOf(name: string): number {
     const hash = hashOf(name, this.#seed);
     const index = this.#indexOf(hash);
@@ -186,7 +189,7 @@ export class SlabStore implements ElementStore<number> {
     this.#places[number] = to;
   }
 
-  /** Neighbours by rank lie anywhere in memory. */
+  /** Loads the elements into the CPU cache, since adjacent ranks are scattered in memory. */
   #fetch(numbers: readonly number[]): void {
     let sum = 0;
     for (const number of numbers) sum ^= this.#places[number] as number;
@@ -196,7 +199,7 @@ export class SlabStore implements ElementStore<number> {
   }
 }
 
-/** `count` of them, each as likely as any other in each place. */
+/** Returns up to `count` items in uniformly random order (partial Fisher-Yates shuffle). */
 function shuffled<T>(all: T[], count: number, below: (limit: number) => number): readonly T[] {
   for (let at = 0; at < Math.min(count, all.length); at += 1) {
     const from = at + below(all.length - at);

@@ -1,37 +1,37 @@
 /**
- * Elements as bytes, one behind the other in slabs of memory:
+ * A slab allocator that stores elements as consecutive entries:
  *
- *   entry = number u32 | hash u32 | name length u32 | value length u32 | name | value
+ *   entry = id u32 | hash u32 | name length u32 | value length u32 | name | value
  *
- * Entries begin at multiples of 8 bytes; a place is such a multiple, counted over all slabs. Where
- * less than half of a slab is still in use, that moves to the newest one, and the memory is given
- * back. So no step takes long, however many elements there are.
+ * Entries are 8-byte aligned, and an address counts 8-byte units across all slabs. When less than
+ * half of a slab is live, its entries move to the newest slab and its memory is released.
+ * Compaction is therefore quick regardless of the collection's size.
  */
 import { textIn } from '../../base/bytes.ts';
 import type { Element } from './ordering.ts';
 
 const headerBytes = 16;
-/** log2 of the number of places in a slab. */
+/** log2 of the number of addresses in a slab. */
 const slabShift = 15;
 const slabBytes = 8 * 2 ** slabShift;
 const placeMask = 2 ** slabShift - 1;
-/** A longer entry has a slab of its own. */
+/** Entries larger than this get a dedicated slab. */
 const sharedBytesMax = slabBytes / 8;
-/** Up to this length a loop is faster than a method of Buffer. */
+/** Up to this length, a loop is faster than the Buffer methods. */
 const loopBytesMax = 24;
 
 interface Slab {
   readonly bytes: Buffer;
   readonly words: Uint32Array;
-  /** How many bytes have been given out, from the beginning on. */
+  /** Bytes allocated so far, counted from the start of the slab. */
   fill: number;
-  /** How many of those hold an element that is there. */
+  /** Allocated bytes that belong to live elements. */
   used: number;
 }
 
-/** What keeps the place of each element (slab-store.ts). */
+/** Tracks the current address of each element. Implemented in slab-store.ts. */
 export interface ElementPlaces {
-  /** Whether the element with this number is still at this place. */
+  /** True if the element with this ID is still stored at `address`. */
   isAt(number: number, place: number): boolean;
   moved(number: number, hash: number, from: number, to: number): void;
 }
@@ -39,9 +39,9 @@ export interface ElementPlaces {
 export class Slabs {
   readonly #places: ElementPlaces;
   readonly #slabs: (Slab | undefined)[] = [];
-  /** Where others can be put in `#slabs`. */
+  /** Unused indexes in `#slabs`. */
   readonly #gaps: number[] = [];
-  /** Slabs that may have to be emptied. */
+  /** Indexes of slabs that may need compaction. */
   readonly #sparse: number[] = [];
   #newest = -1;
   #bytes = 0;
@@ -81,7 +81,7 @@ export class Slabs {
     };
   }
 
-  /** What `look` makes of the bytes of a name or value. */
+  /** Passes the byte range of an entry's name or value to the callback and returns its result. */
   look<T>(
     place: number,
     part: 'name' | 'value',
@@ -109,7 +109,7 @@ export class Slabs {
     return words[word + 3] === value.length && isTextAt(bytes, start, value);
   }
 
-  /** As with text: below 0 if the name or value comes before this one. */
+  /** Compares an entry's name or value with `text` bytewise. Negative if the entry sorts first. */
   compare(place: number, part: 'name' | 'value', text: string): number {
     return this.look(place, part, (bytes, start, end) => {
       const length = Math.min(end - start, text.length);
@@ -135,7 +135,7 @@ export class Slabs {
     return place;
   }
 
-  /** False: the value before had another length. */
+  /** Overwrites a value in place. Returns false, without writing, if the length differs. */
   replaceValue(place: number, value: string): boolean {
     const { bytes, words } = this.#slabOf(place);
     const word = wordOf(place);
@@ -144,14 +144,17 @@ export class Slabs {
     return true;
   }
 
-  /** Nothing is there any more. */
+  /** Marks an entry as garbage; `compact` reclaims the space. */
   free(place: number): void {
     const slab = this.#slabOf(place);
     slab.used -= entryBytes(slab, wordOf(place));
     this.#sparse.push(place >>> slabShift);
   }
 
-  /** Call it after each change. Places from before are invalid. */
+  /**
+   * Compacts sparse slabs. Call this after every change; it invalidates previously obtained
+   * addresses.
+   */
   tidy(): void {
     for (let at = this.#sparse.pop(); at !== undefined; at = this.#sparse.pop()) {
       const slab = this.#slabs[at];
@@ -198,7 +201,7 @@ export class Slabs {
     return place >>> 0;
   }
 
-  /** A new slab; returns its first place. */
+  /** Allocates a slab and returns its first address. */
   #begin(length: number, used: number): number {
     const bytes = Buffer.allocUnsafeSlow(length);
     const words = new Uint32Array(bytes.buffer);

@@ -1,12 +1,13 @@
 /**
- * Puts many elements in order, in short steps. Numbers are sorted, each the first bits of a prefix
- * (ordering.ts) with the place of its element behind them; only what those bits leave equal is
- * compared. That may be all of them: a million members with one score.
+ * Sorts large collections incrementally. Each element becomes one number that packs the leading
+ * bits of its sort prefix (ordering.ts) with its index. These numbers are sorted first, and only
+ * ties need full comparisons. In the worst case all elements tie, as with a million members of
+ * equal score.
  */
 import { sortedNumbers } from './merge-sort.ts';
 import type { Element, Ordering } from './ordering.ts';
 
-/** For so many, or fewer, a step goes on. */
+/** Maximum number of elements processed per step. */
 const stepElements = 1000;
 
 export interface Sorted<T> {
@@ -46,14 +47,14 @@ export function* sorted<T>(
   return sorting.done;
 }
 
-/** The steps, each in a function of its own, which V8 makes faster than a generator. */
+/** Implements each step as an ordinary method, which V8 optimizes better than a generator body. */
 class Sorting<T> {
   readonly keys: Float64Array<ArrayBuffer>;
   readonly done: { readonly items: T[]; readonly prefixes: Float64Array };
   readonly #ordering: Ordering<T>;
   readonly #items: readonly T[];
   readonly #prefixes: Float64Array;
-  /** A power of two above the place of each element. */
+  /** A power of two greater than every element index. */
   readonly #places: number;
   #least = Infinity;
   #most = 0;
@@ -78,7 +79,10 @@ class Sorting<T> {
     }
   }
 
-  /** Prefixes that lie close to each other keep more of their bits. */
+  /**
+   * Packs prefixes and indexes into sort keys. The narrower the range of prefixes, the more of
+   * their bits fit.
+   */
   numberFrom(from: number): void {
     const to = Math.min(from + stepElements, this.#items.length);
     const range = (this.#most - this.#least) * this.#places;
@@ -101,8 +105,8 @@ class Sorting<T> {
   }
 
   /**
-   * Settles what the numbers have left open; returns where the next step begins: at `from` if that
-   * is too much for one.
+   * Sorts groups of tied keys by full comparison and returns where the next step starts. Returns
+   * `from` if the first group is too large for one step.
    */
   compareFrom(keys: Float64Array, from: number): number {
     const end = Math.min(from + stepElements, keys.length);
@@ -136,7 +140,7 @@ class Sorting<T> {
     }
   }
 
-  /** Does the same in as many steps as it takes. */
+  /** Sorts one large group of tied keys over multiple steps. */
   *compareMany(keys: Float64Array, from: number): Generator<void, number> {
     const to = this.#endOfEqual(keys, from, keys.length);
     const items = this.done.items.slice(from, to);

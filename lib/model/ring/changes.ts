@@ -1,14 +1,14 @@
 /**
- * Computes a layout from the one before: members come, go, are replaced or change weight, all in
- * one step. It is a pure function, so every node would compute the same table; members only verify
- * it.
+ * Computes the next ring layout from a batch of joins, departures, replacements and weight changes.
+ * The computation is deterministic, so any node would produce the same table; other members only
+ * validate it.
  *
- * How many partitions each member should hold depends on weights and zones alone, as in the first
- * layout. Which ones is the previous table with as few moves as possible (`levelling.ts`). First
- * owners stay first as far as loads allow; if the first owner leaves, the next one takes its place,
- * as it did whenever the first was down.
+ * As in the initial layout, each member's partition count depends only on weights and zones. The
+ * assignment is derived from the previous one with as few moves as possible (`levelling.ts`).
+ * Preferred coordinators are kept where the load allows. If one leaves, the next owner takes its
+ * place, as it would during an outage.
  *
- * Invariant: every partition has N distinct owners, at most zmax of one zone.
+ * Invariant: every partition has N distinct owners, with at most `maxPerZone` in any zone.
  */
 import { assert } from '../../base/assert.ts';
 import type { Candidate } from './claim.ts';
@@ -20,18 +20,21 @@ import { partitionsOf } from './preference-list.ts';
 
 export type Change =
   | { readonly kind: 'join'; readonly candidate: Candidate }
-  /** The member hands its partitions over, and may come back. */
+  /** The member hands off its partitions and may rejoin later. */
   | { readonly kind: 'leave'; readonly id: string }
-  /** The member is given up for ever. */
+  /** The member is removed permanently. */
   | { readonly kind: 'remove'; readonly id: string }
   /**
-   * The member is given up for ever. The candidate takes its places where weight, zone and few
-   * moves allow it.
+   * The member is removed permanently. The candidate inherits its partitions as far as weights,
+   * zones and minimal movement allow.
    */
   | { readonly kind: 'replace'; readonly id: string; readonly candidate: Candidate }
   | { readonly kind: 'weight'; readonly id: string; readonly weight: number };
 
-/** A partition moves. `from` no longer owns it; undefined if the partition gains an owner. */
+/**
+ * The move of one partition replica. `from` is the former owner, or undefined if the partition
+ * gains a replica.
+ */
 interface Transfer {
   readonly partition: number;
   readonly from: string | undefined;
@@ -40,7 +43,7 @@ interface Transfer {
 
 export interface Plan {
   readonly moves: number;
-  /** No table with these loads that keeps the rule of zones could move fewer. */
+  /** Minimum number of moves for any layout with the same loads that respects the zone limit. */
   readonly lowerBound: number;
   readonly transfers: readonly Transfer[];
 }
@@ -48,14 +51,14 @@ export interface Plan {
 type Row = readonly number[];
 
 /**
- * Applies all changes, one after another, as one step to the next version. `n`: how many replicas
- * are wanted. Throws a RangeError if a change is impossible.
+ * Applies the changes in order and returns a single new layout version. `n` is the desired
+ * replication factor. Throws a RangeError if a change is invalid.
  */
 export function nextLayout(previous: Layout, changes: readonly Change[], n: number): Layout {
   const crew = new Crew(previous);
   for (const change of changes) crew.apply(change);
   const members = crew.members();
-  if (members.length === 0) throw new RangeError('the last member cannot go');
+  if (members.length === 0) throw new RangeError('the last member cannot leave or be removed');
   const goal = goalOf(members, previous.partitions, n);
   const before = rowsBefore(previous, crew.heirs());
   const targets = targetsOf(goal, heldIn(before, members.length));
@@ -75,13 +78,13 @@ export function nextLayout(previous: Layout, changes: readonly Change[], n: numb
     owners: Uint16Array.from(orderPlaces(rows, goal, firstsOf(rows, before)).flat()),
   };
   const fault = faultOfLayout(layout);
-  assert(fault === undefined, `a changed layout is sound: ${fault}`);
+  assert(fault === undefined, `the new layout is invalid: ${fault}`);
   return layout;
 }
 
 /**
- * The previous owners of each partition by their new index, in the same order; without those that
- * left.
+ * Returns each partition's previous owners, in order, as indexes into the new member list. Departed
+ * members are omitted.
  */
 function rowsBefore(previous: Layout, heirs: readonly (number | undefined)[]): readonly Row[] {
   return rowsOf(previous).map((row) => row.flatMap((owner) => heirs[owner] ?? []));
@@ -99,7 +102,10 @@ function heldIn(rows: readonly Row[], membersCount: number): readonly number[] {
   return held;
 }
 
-/** The first owner of each row: the first of the previous owners that still owns the partition. */
+/**
+ * Proposes a preferred coordinator for each partition: the previous one if it is still an owner,
+ * otherwise a new owner, otherwise any owner.
+ */
 function firstsOf(rows: readonly Row[], before: readonly Row[]): Row {
   return rows.map((row, partition) => {
     const owners = before[partition] ?? [];
@@ -110,7 +116,7 @@ function firstsOf(rows: readonly Row[], before: readonly Row[]): Row {
   });
 }
 
-/** Lists what moves between two layouts. */
+/** Lists the partition transfers needed to go from one layout to the next. */
 export function planOf(previous: Layout, next: Layout): Plan {
   const indexes = indexesOf(next.members);
   const heirs = previous.members.map((id) => indexes.get(id));
@@ -143,11 +149,11 @@ function indexesOf(ids: readonly string[]): ReadonlyMap<string, number> {
   return new Map(ids.map((id, index) => [id, index]));
 }
 
-/** The members while changes are applied. */
+/** The mutable member set to which a batch of changes is applied. */
 class Crew {
   readonly #members = new Map<string, Candidate>();
   readonly #removed: Set<string>;
-  /** For each previous member, by index: the id of the member that has its places now. */
+  /** Maps each previous member index to the ID of that member or its replacement. */
   readonly #heirs: string[];
 
   constructor(previous: Layout) {
@@ -185,7 +191,7 @@ class Crew {
     }
   }
 
-  /** The members in the order of a layout. */
+  /** Returns the members sorted by ID, as in a layout. */
   members(): readonly Candidate[] {
     return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
@@ -194,7 +200,7 @@ class Crew {
     return [...this.#removed].sort();
   }
 
-  /** For each previous member, by index: the new index of the member that has its places now. */
+  /** Maps each previous member index to the new index of that member or its replacement. */
   heirs(): readonly (number | undefined)[] {
     const indexes = indexesOf(this.members().map(({ id }) => id));
     return this.#heirs.map((id) => indexes.get(id));
@@ -207,12 +213,12 @@ class Crew {
   }
 
   #add({ id, weight, zone }: Candidate): void {
-    if (this.#members.has(id)) throw new RangeError(`${id} is a member already`);
-    if (this.#removed.has(id)) throw new RangeError(`${id} was removed and cannot come back`);
+    if (this.#members.has(id)) throw new RangeError(`${id} is already a member`);
+    if (this.#removed.has(id)) throw new RangeError(`${id} was removed and cannot rejoin`);
     this.#put({ id, weight, zone });
   }
 
-  /** The node may have been leaving already, so it need not be a member. */
+  /** Does not require `id` to be a member, because the node may already be leaving. */
   #remove(id: string): void {
     this.#members.delete(id);
     this.#removed.add(id);

@@ -1,16 +1,16 @@
 /**
- * The claim: which members own which partitions. It is a pure function of the candidates, so every
- * node would compute the same table.
+ * The claim algorithm, which assigns partitions to members in a new ring. It is a pure function of
+ * the candidates, so every node computes the same table.
  *
- * `loads.ts` says how many partitions each member holds. The partitions are then dealt one after
- * another, each to N members in as few zones twice as possible, and so that all targets come out
- * exactly. With R partitions left, a row is valid if afterwards no member needs more than R-1
- * further partitions and no zone more than (R-1) * zmax. Members and zones that would need more
- * must be in the row; the other places are free. They go to the members that have shared partitions
- * with the row least often, so that the partitions of each member are spread over all others, and
- * all of them help when it is lost.
+ * `loads.ts` sets each member's target partition count. Partitions are then assigned one at a time
+ * to N members, spread over as many zones as possible, so that every target is met exactly. With R
+ * partitions left, an assignment is valid if afterwards no member needs more than R-1 partitions
+ * and no zone more than (R-1) * `maxPerZone`. Members and zones that would exceed this must be
+ * chosen. The remaining replicas go to the members that share the fewest partitions with the owners
+ * chosen so far. This spreads each member's partitions over all the others, so that they all share
+ * the work if it fails.
  *
- * Invariant: every partition has N distinct owners, at most zmax of one zone.
+ * Invariant: every partition has N distinct owners, with at most `maxPerZone` in any zone.
  */
 import { assert } from '../../base/assert.ts';
 import type { Layout } from './layout.ts';
@@ -18,21 +18,21 @@ import { goalOf, targetsOf } from './loads.ts';
 import { orderPlaces } from './places.ts';
 
 export interface Candidate {
-  /** 40 hex digits. */
+  /** Node ID, as 40 hex digits. */
   readonly id: string;
-  /** At least 1. */
+  /** Relative share of partitions; at least 1. */
   readonly weight: number;
-  /** The empty text is a zone like any other. */
+  /** Zone name. The empty string counts as an ordinary zone. */
   readonly zone: string;
 }
 
-/** The layout with which a ring begins; N is capped by the candidates. */
+/** Creates the layout of a new ring. N is capped at the number of candidates. */
 export function firstLayout(
   candidates: readonly Candidate[],
   partitions: number,
   n: number,
 ): Layout {
-  assert(candidates.length > 0, 'a ring has members');
+  assert(candidates.length > 0, 'a ring must have at least one member');
   const members = [...candidates].sort((a, b) => (a.id < b.id ? -1 : 1));
   const goal = goalOf(members, partitions, n);
   const held = members.map(() => 0);
@@ -56,24 +56,30 @@ interface Hand {
   readonly member: number;
   readonly zone: ZoneHand;
   readonly target: number;
-  /** How many partitions this member shares with each other one. */
+  /** Number of partitions shared with each other member. */
   readonly met: number[];
   left: number;
   /**
-   * How many partitions it shares with the members already in the row, relative to what either
-   * holds.
+   * Number of partitions shared with the owners chosen so far for this partition, normalized by
+   * their targets.
    */
   familiarity: number;
 }
 
 interface ZoneHand {
   left: number;
-  /** How many places of the current row the zone has, and must have. */
+  /**
+   * `taken` is the zone's replica count for the current partition, and `required` is the minimum it
+   * must reach.
+   */
   taken: number;
   least: number;
 }
 
-/** Chooses the owners of one partition after another; `left` is what remains of the targets. */
+/**
+ * Chooses owners one partition at a time, tracking how many partitions each member and zone still
+ * needs.
+ */
 class Dealer {
   readonly #hands: readonly Hand[];
   readonly #zones: readonly ZoneHand[];
@@ -92,13 +98,13 @@ class Dealer {
     }
     this.#hands = targets.map((target, member) => {
       const zone = zoneOf.get(member);
-      assert(zone !== undefined, 'every member is in a zone');
+      assert(zone !== undefined, 'every member must belong to a zone');
       const met = new Array<number>(targets.length).fill(0);
       return { member, zone, target, met, left: target, familiarity: 0 };
     });
   }
 
-  /** `partitionsLeft` counts this one. */
+  /** Chooses the owners of the next partition. `partitionsLeft` includes that partition. */
   deal(replicas: number, partitionsLeft: number): number[] {
     for (const zone of this.#zones) {
       zone.taken = 0;
@@ -110,7 +116,7 @@ class Dealer {
     while (row.length < replicas) {
       const owed = this.#best((hand) => hand.zone.taken < hand.zone.least, row);
       const next = owed ?? this.#best((hand) => hand.zone.taken < this.#zoneMax, row);
-      assert(next !== undefined, 'targets can be dealt out');
+      assert(next !== undefined, 'no member can take the partition within its target');
       this.#take(next, row);
     }
     return row.map(({ member }) => member);

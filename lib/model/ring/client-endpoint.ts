@@ -26,7 +26,7 @@ export function encodeEndpoint(endpoint: ClientEndpoint): Buffer {
   return writer.varint(port).varint(tlsPort).varint(busPort).done();
 }
 
-/** Throws a CodecError. */
+/** Throws a CodecError on malformed input. */
 export function readEndpoint(reader: ByteReader): ClientEndpoint {
   const text = (): string => reader.bytes(reader.varint()).toString();
   const [hostname, host, ipv4, ipv6] = [text(), text(), text(), text()];

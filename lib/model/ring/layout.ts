@@ -1,16 +1,16 @@
 /**
- * A layout: the immutable numbered table that says which members own each partition. It is stored
- * explicitly instead of being derived from neighbours on the ring, so that replicas can be spread
- * over zones, loads be exact, and a change move only what it must (Dynamo 6.2, strategy 3). Only
- * its author computes it (`claim.ts`); every node that receives one verifies it.
+ * A layout is the immutable, versioned table of partition owners. It is stored explicitly rather
+ * than derived from ring neighbours, so that replicas can be spread over zones, loads are exact,
+ * and changes move as little data as possible (Dynamo 6.2, strategy 3). Only the proposing node
+ * computes a layout (`claim.ts`); every receiver validates it.
  *
  *   encoded = u8 format 2 | varint version | u8 n | varint partitions
  *             | varint members | id 20 bytes each | varint weight each | zone each
  *             | varint removed | id 20 bytes each
- *             | owners u16 each, in the order of partition, then place
+ *             | owners u16 each, by partition and then in preference order
  *   zone    = varint bytes | utf-8
  *
- * Equal layouts are equal bytes: ids are sorted, and all else is in its shortest form.
+ * The encoding is canonical: IDs are sorted and all other fields use their shortest form.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -18,24 +18,24 @@ import { slotCount } from './slots.ts';
 
 export interface Layout {
   readonly version: number;
-  /** Replicas of a partition: N, capped by the members. */
+  /** Replicas per partition: N, capped at the number of members. */
   readonly n: number;
   readonly partitions: number;
-  /** Node ids, 40 hex digits, sorted; the index in here is how the table names a member. */
+  /** Sorted node IDs (40 hex digits). `owners` refers to members by their index in this array. */
   readonly members: readonly string[];
   /** The weight of each member; loads are proportional to weights. */
   readonly weights: readonly number[];
-  /** The zone of each member; the empty text is a zone like any other. */
+  /** The zone of each member. The empty string counts as an ordinary zone. */
   readonly zones: readonly string[];
-  /** Ids that were given up, sorted. They stay here for ever, and are never members again. */
+  /** Sorted IDs of permanently removed nodes. They stay in this list and can never rejoin. */
   readonly removed: readonly string[];
-  /** owners[partition * n + place] = index of a member. */
+  /** Member indexes, n per partition, in preference order: owners[partition * n + rank]. */
   readonly owners: Uint16Array;
 }
 
 const layoutFormat = 2;
 const idBytes = 20;
-/** Members are numbered with 16 bits. */
+/** Member indexes are encoded in 16 bits. */
 const membersMax = 65_535;
 const weightMax = 65_535;
 const zoneBytesMax = 255;
@@ -65,11 +65,11 @@ export function encodeLayout(layout: Layout): Buffer {
     .done();
 }
 
-/** Throws a CodecError if the bytes are no layout, or a layout that must not be used. */
+/** Throws a CodecError if the bytes are malformed or the layout is invalid. */
 export function decodeLayout(bytes: Buffer): Layout {
   const reader = new ByteReader('a layout', bytes);
   const format = reader.byte();
-  if (format !== layoutFormat) throw reader.error(`of format ${format} is not known`);
+  if (format !== layoutFormat) throw reader.error(`has unsupported format ${format}`);
   const version = reader.varint();
   const n = reader.byte();
   const partitions = reader.varint();
@@ -85,7 +85,7 @@ export function decodeLayout(bytes: Buffer): Layout {
   }
   const layout = { version, n, partitions, members, weights, zones, removed, owners };
   const fault = faultOfLayout(layout);
-  if (fault !== undefined) throw reader.error(`is wrong: ${fault}`);
+  if (fault !== undefined) throw reader.error(`is invalid: ${fault}`);
   return layout;
 }
 
@@ -109,12 +109,12 @@ function readZone(reader: ByteReader): string {
   return zone;
 }
 
-/** Differs for any two different layouts, also of the same version. */
+/** Returns a hash that distinguishes different layouts, even if they have the same version. */
 export function layoutFingerprint(layout: Layout, sha256: (bytes: Buffer) => Buffer): Buffer {
   return sha256(encodeLayout(layout)).subarray(0, fingerprintBytes);
 }
 
-/** Says what is wrong with the layout; undefined if every partition has n distinct owners. */
+/** Describes why the layout is invalid, or returns undefined if it is valid. */
 export function faultOfLayout(layout: Layout): string | undefined {
   const { version, partitions } = layout;
   if (!Number.isSafeInteger(version) || version < 1) return `version ${version}`;
@@ -127,36 +127,37 @@ export function faultOfLayout(layout: Layout): string | undefined {
 function faultOfMembers({ members, weights, zones, removed }: Layout): string | undefined {
   const count = members.length;
   if (count < 1 || count > membersMax) return `${count} members`;
-  if (weights.length !== count) return `${weights.length} weights of ${count} members`;
-  if (zones.length !== count) return `${zones.length} zones of ${count} members`;
+  if (weights.length !== count) return `${weights.length} weights for ${count} members`;
+  if (zones.length !== count) return `${zones.length} zones for ${count} members`;
   for (const [index, id] of members.entries()) {
     const fault = faultOfMember(id, weights[index] ?? 0, zones[index] ?? '');
     if (fault !== undefined) return `a member ${fault}`;
   }
-  if (!removed.every(isId)) return 'a removed member without a node id';
+  if (!removed.every(isId)) return 'a removed member has an invalid node ID';
   const known = new Set(members);
-  if (removed.some((id) => known.has(id))) return 'a removed member among the members';
+  if (removed.some((id) => known.has(id))) return 'a removed member is still listed as a member';
   return faultOfOrder(members) ?? faultOfOrder(removed);
 }
 
 export function faultOfMember(id: string, weight: number, zone: string): string | undefined {
-  if (!isId(id)) return 'without a node id';
-  if (!Number.isInteger(weight) || weight < 1 || weight > weightMax) return `of weight ${weight}`;
+  if (!isId(id)) return 'has an invalid node ID';
+  if (!Number.isInteger(weight) || weight < 1 || weight > weightMax)
+    return `has invalid weight ${weight}`;
   const bytes = Buffer.from(zone);
-  if (bytes.length > zoneBytesMax) return `whose zone is longer than ${zoneBytesMax} bytes`;
-  return bytes.toString() === zone ? undefined : 'whose zone is no text';
+  if (bytes.length > zoneBytesMax) return `has a zone name longer than ${zoneBytesMax} bytes`;
+  return bytes.toString() === zone ? undefined : 'has a zone name that is not valid UTF-8';
 }
 
 function isId(id: string): boolean {
   return /^[0-9a-f]{40}$/.test(id);
 }
 
-/** Ids must be sorted, so that equal layouts are equal bytes. */
+/** IDs must be sorted to keep the encoding canonical. */
 function faultOfOrder(ids: readonly string[]): string | undefined {
   for (const [index, id] of ids.entries()) {
     const before = ids[index - 1] ?? '';
-    if (id === before) return 'a member that is named twice';
-    if (id < before) return 'a member out of order';
+    if (id === before) return 'a member is listed twice';
+    if (id < before) return 'members are out of order';
   }
   return undefined;
 }
@@ -165,13 +166,14 @@ function faultOfOwners({ n, partitions, members, owners }: Layout): string | und
   if (!Number.isInteger(n) || n < 1 || n > members.length) {
     return `${n} replicas with ${members.length} members`;
   }
-  if (owners.length !== partitions * n) return `${owners.length} owners of ${partitions} x ${n}`;
+  if (owners.length !== partitions * n)
+    return `${owners.length} owners, expected ${partitions} x ${n}`;
   for (let at = 0; at < owners.length; at += 1) {
     const owner = owners[at] ?? members.length;
     const partition = Math.floor(at / n);
-    if (owner >= members.length) return `a stranger owns ${partition}`;
+    if (owner >= members.length) return `partition ${partition} is owned by a non-member`;
     for (let other = partition * n; other < at; other += 1) {
-      if (owners[other] === owner) return `partition ${partition} has an owner twice`;
+      if (owners[other] === owner) return `partition ${partition} has a duplicate owner`;
     }
   }
   return undefined;

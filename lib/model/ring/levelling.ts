@@ -1,38 +1,37 @@
 /**
- * Finds the owners of all partitions after a change, with the fewest moves. It begins with the
- * previous owners, as far as the rules still allow them. Members with too many partitions pass some
- * on to members with too few, along chains: a gives p to b, b gives q to c. Free places belong to
- * an imaginary member, _nobody_, whose target is zero, so that filling them is the same as
- * levelling.
+ * Rebalances partition ownership after a membership change, with the fewest moves. It starts from
+ * the previous owners, as far as the constraints allow. Overloaded members then pass partitions to
+ * underloaded ones along augmenting paths: a gives p to b, and b gives q to c. Unassigned replicas
+ * belong to a virtual member with a target of zero, so assigning them is just more rebalancing.
  *
- * This is a minimum-cost flow (as Garage's layout, which removes cycles instead). A partition costs
- * one move at a member that did not hold it before, and slightly less if that member inherits it
- * from a replaced one. The previous rows cost nothing, and each unit takes a cheapest chain, so no
- * table with these targets costs less (successive shortest paths). As in the primal-dual method, a
- * round finds the distances of all members from those with too much, and then uses all chains of
- * that length. `prices` are the potentials that keep the cost of every step at 0 or above:
+ * This is a minimum-cost flow problem (Garage solves the same problem by cancelling cycles). A
+ * partition costs one move on a member that did not hold it before, and slightly less if the member
+ * inherits it from a replaced node. The previous assignment is free and every unit takes a cheapest
+ * path, so the result is optimal (successive shortest paths). As in the primal-dual method, each
+ * round computes distances from the overloaded members and then uses all paths of that length.
+ * `prices` are the potentials that keep every reduced cost non-negative:
  *
- *   cost(p, b) - cost(p, a) + price(a) - price(b) >= 0    where p may go from a to b
+ *   cost(p, b) - cost(p, a) + price(a) - price(b) >= 0    if p may move from a to b
  *
- * Among the cheapest chains the shortest are used, because they need no partition twice. Among
- * partitions of equal cost the one is moved whose other owners share the fewest partitions with the
- * taker, so that the partitions of each member stay spread over all others, as in the first layout.
+ * Among the cheapest paths, those with the fewest hops are used, because they never move a
+ * partition twice. Ties between partitions favour the one whose other owners share the fewest
+ * partitions with the recipient, which keeps each member's partitions spread over all the others.
  *
- * Invariant: owners of a row are distinct, at most zoneMax of one zone.
+ * Invariant: a partition's owners are distinct, with at most `maxPerZone` in any zone.
  */
 import { assert } from '../../base/assert.ts';
 import type { Goal } from './loads.ts';
 
-/** For each partition: its members, in any order. */
+/** The owners of each partition, in any order. */
 type Rows = readonly (readonly number[])[];
 
 const goldenRatio = 0.618;
-/** The relation of a member to a partition; indexes the costs. */
+/** A member's previous relationship to a partition, used as an index into `#costs`. */
 const held = 0;
 const inherited = 1;
 const foreign = 2;
 const far = Number.POSITIVE_INFINITY;
-/** How many partitions are compared for a step; more hardly improve the choice. */
+/** Maximum number of candidate partitions compared per move. More barely improve the result. */
 const comparedMax = 256;
 
 export class Levelling {
@@ -40,34 +39,40 @@ export class Levelling {
   readonly #replicas: number;
   readonly #zoneMax: number;
   readonly #zonesCount: number;
-  /** The number of members; as the index of one it stands for a place without an owner. */
+  /**
+   * The member count, which doubles as the index of the virtual member that holds unassigned
+   * replicas.
+   */
   readonly #unassigned: number;
   readonly #zoneOf: Int32Array;
-  /** owners[partition * replicas + place]. */
+  /** Member indexes, stored at [partition * replicas + replica]. */
   readonly #owners: Int32Array;
-  /** By partition, then member: 1 if the member holds the partition; and its relation to it. */
+  /**
+   * Indexed by partition, then member. `#holds` is 1 for a current owner, and `#kinds` is the
+   * previous relationship.
+   */
   readonly #holds: Uint8Array;
   readonly #kinds: Uint8Array;
   readonly #costs: readonly number[];
-  /** By partition, then zone: how many owners the zone has. */
+  /** Number of owners, indexed by partition and then zone. */
   readonly #inZone: Uint8Array;
-  /** By member: how many partitions it holds above its target. */
+  /** Number of partitions that each member holds above its target. */
   readonly #surplus: Int32Array;
   readonly #targets: readonly number[];
-  /** By member, then member: how many partitions both hold. */
+  /** Number of partitions shared by each pair of members. */
   readonly #met: Int32Array;
   readonly #prices: Float64Array;
   /**
-   * Valid for one round: the number of steps from members with too much, and the steps still to
-   * try.
+   * Per-round state for each member: its hop count from the overloaded members, and the next
+   * recipient to try.
    */
   readonly #steps: Float64Array;
   readonly #tried: Int32Array;
   #holdings: readonly number[][] = [];
 
   /**
-   * `before`: the previous owners. `heirs`: members that are preferred to others that did not hold
-   * the partition.
+   * `before` lists each partition's previous owners. `heirs` lists the replacement nodes, which are
+   * preferred over other new owners.
    */
   constructor(goal: Goal, targets: readonly number[], before: Rows, heirs: Rows) {
     const { partitions, replicas, zones, zoneMax } = goal;
@@ -84,7 +89,7 @@ export class Levelling {
     this.#owners = new Int32Array(partitions * replicas).fill(members);
     this.#holds = new Uint8Array(partitions * members);
     this.#kinds = new Uint8Array(partitions * members).fill(foreign);
-    // One move costs more than all differences by inheritance together.
+    // One move must outweigh all inheritance discounts combined.
     const move = partitions * replicas + 1;
     this.#costs = [0, move - 1, move];
     this.#inZone = new Uint8Array(partitions * zones.length);
@@ -102,7 +107,7 @@ export class Levelling {
     for (const [partition, row] of before.entries()) this.#keep(partition, row);
   }
 
-  /** Keeps as many of the previous owners as the rules allow. */
+  /** Keeps as many of the previous owners as the replica count and zone limit allow. */
   #keep(partition: number, row: readonly number[]): void {
     let free = this.#replicas;
     for (const member of row) {
@@ -113,7 +118,7 @@ export class Levelling {
     }
   }
 
-  /** The owners of each partition. */
+  /** Rebalances until every member is at its target, and returns the owners of each partition. */
   run(): Rows {
     while (this.#surplus.some((units) => units > 0)) this.#round();
     return Array.from({ length: this.#partitions }, (_, partition) =>
@@ -125,7 +130,7 @@ export class Levelling {
     return this.#owners.subarray(partition * this.#replicas, (partition + 1) * this.#replicas);
   }
 
-  /** Uses all chains that have the lowest cost and, among those, the lowest length. */
+  /** Moves partitions along all cheapest paths that have the fewest hops. */
   #round(): void {
     this.#measure();
     this.#holdings = this.#listHoldings();
@@ -136,15 +141,15 @@ export class Levelling {
       givers = givers.filter((giver) => (this.#surplus[giver] ?? 0) > 0 && this.#passOn(giver));
       if (givers.length > 0) moved = true;
     }
-    assert(moved, 'targets can be met');
+    assert(moved, 'rebalancing made no progress toward the targets');
   }
 
-  /** By member: its partitions, in an order that is independent of their neighbours. */
+  /** Lists each member's partitions in a scattered order, unrelated to their ring position. */
   #listHoldings(): readonly number[][] {
     const holdings = Array.from(this.#surplus, (): number[] => []);
     const stride = Math.floor(this.#partitions * goldenRatio) | 1;
     for (let turn = 0; turn < this.#partitions; turn += 1) {
-      // Every partition once: their number is a power of two, and the stride is odd.
+      // An odd stride visits every partition once, because the partition count is a power of two.
       const partition = (turn * stride) % this.#partitions;
       for (const owner of this.#row(partition)) holdings[owner]?.push(partition);
     }
@@ -152,7 +157,8 @@ export class Levelling {
   }
 
   /**
-   * Moves one unit from the giver along a chain. False if no chain leads to a member that needs it.
+   * Moves one partition from `donor` along an augmenting path. Returns false if no path reaches an
+   * underloaded member.
    */
   #passOn(giver: number): boolean {
     for (let taker = this.#tried[giver] ?? 0; taker < this.#unassigned; taker += 1) {
@@ -162,7 +168,7 @@ export class Levelling {
         const partition = this.#best(giver, taker);
         if (partition === undefined) break;
         if ((this.#surplus[taker] ?? 0) >= 0 && !this.#passOn(taker)) break;
-        // An earlier step of the chain may have changed the same partition.
+        // Another hop on this path may already have moved the same partition.
         if (!this.#mayGo(partition, giver, taker)) continue;
         this.#move(partition, giver, taker);
         this.#strike(partition, giver);
@@ -180,7 +186,8 @@ export class Levelling {
   }
 
   /**
-   * The partition to move in this step: the one whose other owners share the fewest with the taker.
+   * Picks the partition to move, preferring one whose other owners share the fewest partitions with
+   * the recipient.
    */
   #best(giver: number, taker: number): number | undefined {
     let best: number | undefined;
@@ -202,7 +209,7 @@ export class Levelling {
     return best;
   }
 
-  /** How many partitions two members share, relative to what either should hold. */
+  /** Returns the number of partitions that two members share, normalized by their targets. */
   #familiarity(one: number, other: number): number {
     const targets = (this.#targets[one] ?? 0) * (this.#targets[other] ?? 0);
     return targets === 0 ? 0 : (this.#met[one * this.#unassigned + other] ?? 0) / targets;
@@ -227,7 +234,9 @@ export class Levelling {
     return this.#isIn(partition, giver);
   }
 
-  /** Whether the member holds the partition. For _nobody_: whether a place is free. */
+  /**
+   * True if `member` owns the partition. For the virtual member, true if a replica is unassigned.
+   */
   #isIn(partition: number, member: number): boolean {
     const end = (partition + 1) * this.#replicas;
     for (let at = end - this.#replicas; at < end; at += 1) {
@@ -245,7 +254,7 @@ export class Levelling {
     row[place] = taker;
   }
 
-  /** The member enters the row of the partition (1) or leaves it (-1). */
+  /** Updates the counters when a member gains (1) or loses (-1) a partition. */
   #enter(partition: number, member: number, change: 1 | -1): void {
     const members = this.#unassigned;
     this.#surplus[member] = (this.#surplus[member] ?? 0) + change;
@@ -262,8 +271,8 @@ export class Levelling {
   }
 
   /**
-   * Dijkstra's algorithm over the members, from all that have too much; sets the steps, raises the
-   * prices.
+   * Runs Dijkstra's algorithm from all overloaded members, then records hop counts and updates the
+   * potentials.
    */
   #measure(): void {
     const size = this.#unassigned + 1;
@@ -283,7 +292,7 @@ export class Levelling {
       for (let to = 0; to < size; to += 1) {
         const cost = cheapest[from * size + to] ?? far;
         const price = cost + (this.#prices[from] ?? 0) - (this.#prices[to] ?? 0);
-        // A chain has fewer steps than there are members, so its length counts less than any cost.
+        // A path has fewer than `size` hops, so the hop count only breaks ties between equal costs.
         const distance = farthest + price * size + 1;
         if (distance < (distances[to] ?? 0)) distances[to] = distance;
       }
@@ -295,7 +304,7 @@ export class Levelling {
     }
   }
 
-  /** By giver, then taker: the lowest cost of a step. */
+  /** Returns the cost of the cheapest move for each (donor, recipient) pair. */
   #cheapestSteps(): Float64Array {
     const size = this.#unassigned + 1;
     const cheapest = new Float64Array(size * size).fill(far);

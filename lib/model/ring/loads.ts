@@ -1,35 +1,35 @@
 /**
- * How many partitions each member should hold: proportional to its weight, as far as the rules
- * allow. Water is poured into vessels as wide as the weights: a member is full at Q partitions (it
- * holds each once), a zone at Q * zmax. The common level L satisfies
+ * Computes each member's target partition count, proportional to its weight within the placement
+ * limits. This is a water-filling problem: with Q partitions, a member is full at Q (one replica of
+ * each) and a zone at Q * zmax, where zmax is `maxPerZone`. The common level L satisfies
  *
  *   sum over zones of min(Q * zmax, sum over members of min(Q, L * weight)) = Q * N
  *
- * Loads are rounded to whole numbers by largest remainder, per zone, then per member, so each is
- * less than a partition away from the exact one. Members that already hold more than their share
- * rounded down are rounded up first, which saves a move. Targets of this kind can always be met
- * exactly (McNaughton's wrap-around rule).
+ * Loads are rounded by the largest remainder method, first per zone and then per member, so each is
+ * within one partition of its exact value. Members that already hold more than their rounded-down
+ * share are rounded up first, which saves a move. Such targets can always be met exactly
+ * (McNaughton's wrap-around rule).
  */
 
-/** A vessel has a width and takes no more than `max`. */
+/** A water-filling bucket, which receives a share proportional to `weight`, capped at `max`. */
 export interface Vessel {
   readonly weight: number;
   readonly max: number;
 }
 
-/** Members of one zone, by index. */
+/** The indexes of the members in one zone. */
 type Zone = readonly number[];
 
-/** The rules that a table of owners must follow. */
+/** The constraints and target loads for assigning partitions to members. */
 export interface Goal {
   readonly partitions: number;
-  /** N, capped by the members. */
+  /** N, capped at the number of members. */
   readonly replicas: number;
   readonly zones: readonly Zone[];
-  /** The most replicas of one partition in one zone. */
+  /** Maximum number of replicas of a partition in one zone. */
   readonly zoneMax: number;
   readonly weights: readonly number[];
-  /** How many partitions each member should hold, not rounded. */
+  /** Each member's ideal partition count, before rounding. */
   readonly loads: readonly number[];
 }
 
@@ -57,7 +57,10 @@ function zonesOf(zoneOf: readonly string[]): readonly Zone[] {
   return [...zones.values()];
 }
 
-/** The fewest replicas that a zone has to take; ceil(N / zones) unless some zone is too small. */
+/**
+ * Returns the smallest feasible per-zone replica limit: ceil(N / zones), unless some zone has too
+ * few members.
+ */
 function zoneMaxOf(zones: readonly Zone[], replicas: number): number {
   let zoneMax = 1;
   const room = (): number =>
@@ -67,8 +70,8 @@ function zoneMaxOf(zones: readonly Zone[], replicas: number): number {
 }
 
 /**
- * How many partitions each member should hold, not rounded. They add up to `total`, which the zones
- * can take.
+ * Returns each member's ideal partition count, before rounding. The counts add up to `total`, which
+ * must fit in the zones.
  */
 function loadsOf(
   vessels: readonly Vessel[],
@@ -88,7 +91,7 @@ function loadsOf(
   return loads;
 }
 
-/** The loads in whole numbers; `held` is what each member holds now. */
+/** Rounds the ideal loads to whole partition counts. `held` is each member's current count. */
 export function targetsOf(goal: Goal, held: readonly number[]): readonly number[] {
   const { partitions, replicas, zones, loads } = goal;
   const inZone = (values: readonly number[]): readonly (readonly number[])[] =>
@@ -104,7 +107,10 @@ export function targetsOf(goal: Goal, held: readonly number[]): readonly number[
   return targets;
 }
 
-/** How much each vessel holds when `total` is poured in, not rounded. */
+/**
+ * Distributes `total` over the buckets by weight, respecting their caps. The shares are not
+ * rounded.
+ */
 export function poured(vessels: readonly Vessel[], total: number): readonly number[] {
   const level = levelOf((at) => sum(vessels.map((vessel) => held(vessel, at))), total);
   return vessels.map((vessel) => held(vessel, level));
@@ -114,7 +120,7 @@ function held({ weight, max }: Vessel, level: number): number {
   return Math.min(max, level * weight);
 }
 
-/** The lowest level at which `contents` reaches the total, as exactly as doubles allow. */
+/** Bisects for the lowest level at which `contents` reaches `total`, to double precision. */
 function levelOf(contents: (level: number) => number, total: number): number {
   let low = 0;
   let high = total + 1;
@@ -127,8 +133,8 @@ function levelOf(contents: (level: number) => number, total: number): number {
 }
 
 /**
- * Rounds all down, and gives the difference first to members that hold it already, then to those
- * that lost most by rounding.
+ * Rounds every share down, then hands out the rest: first to members that already hold the extra
+ * partition, then by largest remainder.
  */
 function rounded(
   shares: readonly number[],
@@ -148,7 +154,7 @@ function rounded(
   return wholes;
 }
 
-/** Whether the share is a whole number, within the precision of doubles. */
+/** True if the share is an integer, allowing for floating-point error. */
 export function isWhole(share: number): boolean {
   return Math.abs(share - Math.round(share)) < 1e-6;
 }

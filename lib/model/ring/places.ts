@@ -1,20 +1,24 @@
 /**
- * The order within each row of owners. The first place coordinates (and is the master that cluster
- * clients see), so first places are proportional to weight, as far as the owners allow it; the
- * second place takes over, so the second places behind one first owner spread over all others.
+ * Puts each partition's owners in preference order. The first owner is the preferred coordinator
+ * (the master, to cluster clients), so this role is distributed by weight as far as ownership
+ * allows. The second owner takes over on failure, so each coordinator's backups are spread over all
+ * other members.
  *
- * First places are given out greedily, or stay where they are; then they are levelled along chains:
- * a passes a first place on to b, b another one to c. When no chain is left, no member could be
- * nearer to its share.
+ * Coordinators are assigned greedily or carried over, then balanced along augmenting paths: a
+ * passes one partition to b, and b passes another to c. When no path remains, no member can get
+ * closer to its share.
  */
 import { assert } from '../../base/assert.ts';
 import { type Goal, isWhole, poured } from './loads.ts';
 
-/** Members by index. */
+/** The member indexes of one partition's owners. */
 type Row = readonly number[];
 type PerMember = readonly number[];
 
-/** `rows`: the owners of each partition. `begin`: the preferred first owner of each. */
+/**
+ * Returns each partition's owners (`rows`) in preference order. `initial` proposes a coordinator
+ * for each partition.
+ */
 export function orderPlaces(
   rows: readonly Row[],
   { weights, loads }: Goal,
@@ -35,7 +39,10 @@ export function orderPlaces(
   });
 }
 
-/** Each first place goes to the owner that lacks most of them. */
+/**
+ * Greedily assigns each partition to the owner that is furthest below its share of coordinator
+ * roles.
+ */
 function dealFirsts(rows: readonly Row[], shares: PerMember): number[] {
   const counts = new Array<number>(shares.length).fill(0);
   const followers = new Followers(shares);
@@ -59,12 +66,12 @@ function dealFirsts(rows: readonly Row[], shares: PerMember): number[] {
   });
 }
 
-/** How often each member stands directly behind each other one. */
+/** Counts how often each member is second in the preference list after each other member. */
 class Followers {
   readonly #sizes: PerMember;
   readonly #counts: Uint32Array;
 
-  /** A member that is twice as big (`sizes`) should follow twice as often. */
+  /** `sizes` weights the counts: a member twice as large should be the backup twice as often. */
   constructor(sizes: PerMember) {
     this.#sizes = sizes;
     this.#counts = new Uint32Array(sizes.length ** 2);
@@ -103,15 +110,18 @@ class FirstPlaces {
   }
 
   /**
-   * Moves first places from members with too many to any that can take one, then to those with too
-   * few.
+   * Moves coordinator roles away from members above their maximum, then toward members below their
+   * minimum.
    */
   level(): void {
     while (this.#passOn(this.#most));
     while (this.#passOn(this.#least));
   }
 
-  /** Moves one first place from a member above the bound along a chain to a member below it. */
+  /**
+   * Moves one coordinator role along a path from a member above `bound` to a member below it.
+   * Returns false if there is no such path.
+   */
   #passOn(bound: PerMember): boolean {
     const size = this.#counts.length;
     const steps = this.#steps();
@@ -136,7 +146,10 @@ class FirstPlaces {
     return false;
   }
 
-  /** steps[a * members + b]: a partition in which a is first and b an owner, or -1. */
+  /**
+   * Returns a matrix whose entry [a * members + b] is a partition that a coordinates and b also
+   * owns, or -1.
+   */
   #steps(): Int32Array {
     const size = this.#counts.length;
     const steps = new Int32Array(size * size).fill(-1);
@@ -153,7 +166,7 @@ class FirstPlaces {
     this.#counts[end] = (this.#counts[end] ?? 0) + 1;
     while (giver !== taker) {
       const partition = steps[giver * size + taker] ?? -1;
-      assert(partition >= 0, 'a chain is made of steps');
+      assert(partition >= 0, 'each hop of the path must have a partition');
       this.#firsts[partition] = taker;
       taker = giver;
       giver = cameFrom[taker] ?? taker;

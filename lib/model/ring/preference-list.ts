@@ -1,39 +1,38 @@
 /**
- * The preference list of a partition: its owners, first the one that coordinates, and then, as
- * fallbacks, all other members (Dynamo 4.3, 4.6). Fallbacks stand in an order that is random but
- * the same on every node, and another one for each partition: so the load of a member that is down
- * spreads over all others. It depends on ids, not on places in the table, so that it outlives a
- * change of the layout, and hints are found where they were left.
- *
- * While a layout is being changed there are two: one is read from, both are written to, and an
- * owner in either is no fallback for the partition. But an owner that is about to give it up may
- * stand in for the new ones, because all of those may still be starting. Partitions with the same
- * owners share their arrays, so that these stay in the caches of the processor. The arrays never
+ * Preference lists. A partition's list has its owners, starting with the preferred coordinator,
+ * followed by all other members as fallbacks (Dynamo 4.3, 4.6). The fallback order is pseudo-random
+ * per partition and identical on every node, so a failed member's load spreads over the whole ring.
+ * It depends on node IDs rather than table indexes, so hints can still be found after a layout
  * change.
+ *
+ * During a layout change, reads use one layout and writes use both, and an owner in either layout
+ * is not a fallback. However, an outgoing owner may hold hints for the new owners, because they may
+ * all still be starting. Partitions with the same owners share immutable arrays, for CPU cache
+ * locality.
  */
 import type { Layout } from './layout.ts';
 
 type Members = readonly number[];
 
 export interface ActiveLayouts {
-  /** One layout or more with the same number of partitions, oldest first. */
+  /** One or more layouts with the same partition count, oldest first. */
   readonly layouts: readonly Layout[];
-  /** The layout that is read from. */
+  /** The layout used for reads. */
   readonly reading: Layout;
 }
 
 export class PreferenceLists {
   readonly #reading: readonly Members[];
-  /** One per layout. */
+  /** The owner table of each active layout. */
   readonly #writing: readonly (readonly Members[])[];
-  /** Made on first use, because most are never needed. */
+  /** Computed lazily, because most entries are never needed. */
   readonly #sets: (readonly Members[] | undefined)[];
-  /** Lists with a single set of owners, shared by partitions. */
+  /** Interns single-set results so that partitions with the same owners share them. */
   readonly #alone = new Map<Members, readonly Members[]>();
   readonly #fallbacks: (Members | undefined)[];
   readonly #members: readonly { readonly number: number; readonly seed: number }[];
 
-  /** `numberOf`: the number by which this list names a member. */
+  /** `numberOf` maps a node ID to the member number used in the lists. */
   constructor({ layouts, reading }: ActiveLayouts, numberOf: (id: string) => number) {
     this.#writing = layouts.map((layout) => rowsOf(layout, numberOf));
     this.#reading = this.#writing[layouts.indexOf(reading)] ?? [];
@@ -46,17 +45,17 @@ export class PreferenceLists {
     }));
   }
 
-  /** The owners in the layout that is read from. */
+  /** Returns the partition's owners in the layout used for reads. */
   owners(partition: number): Members {
     return this.#reading[partition] ?? noMembers;
   }
 
-  /** The owners in the oldest layout; the first one coordinates. */
+  /** Returns the owners in the oldest layout, starting with the preferred coordinator. */
   coordinators(partition: number): Members {
     return this.#writing[0]?.[partition] ?? noMembers;
   }
 
-  /** The owners in each layout that is written to; a single set if all name the same owners. */
+  /** Returns the distinct owner sets that a write must reach, at most one per active layout. */
   sets(partition: number): readonly Members[] {
     const known = this.#sets[partition];
     if (known !== undefined) return known;
@@ -86,8 +85,8 @@ export class PreferenceLists {
   }
 
   /**
-   * Members that may keep a hint for this owner, and so hold one more copy for its set. An owner
-   * that has given the partition up since a write began may be a fallback, but not for itself.
+   * Returns the members that may store a hint for `owner`, adding a copy to its owner set. An owner
+   * that lost the partition after the write started can be a fallback, but not for itself.
    */
   standIns(partition: number, owner: number): Members {
     const fallbacks = this.fallbacks(partition);
@@ -113,12 +112,12 @@ function rowsOf({ partitions, n, members, owners }: Layout, numberOf: (id: strin
   });
 }
 
-/** The same members, in whichever order. */
+/** True if both lists contain the same members, in any order. */
 export function isSameSet(a: Members, b: Members): boolean {
   return a.length === b.length && a.every((member) => b.includes(member));
 }
 
-/** A hash of both, 0..2^32-1: the finalizer of MurmurHash3. */
+/** Hashes a seed and a partition to an unsigned 32-bit integer with the MurmurHash3 finalizer. */
 function mix(seed: number, partition: number): number {
   let hash = seed ^ Math.imul(partition + 1, 0x9e3779b1);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
@@ -126,7 +125,10 @@ function mix(seed: number, partition: number): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** How many partitions each member holds, and for how many it is the first. */
+/**
+ * Per member, the number of partitions that it owns and the number for which it is the preferred
+ * coordinator.
+ */
 export interface PartitionCounts {
   readonly owned: readonly number[];
   readonly first: readonly number[];
@@ -142,7 +144,10 @@ export function partitionsOf({ n, members, owners }: Layout): PartitionCounts {
   return { owned, first };
 }
 
-/** Partitions that a member owns, ascending; none if it is no member. */
+/**
+ * Returns the partitions that a node owns, in ascending order. The result is empty for a
+ * non-member.
+ */
 export function partitionsOwned({ n, members, owners }: Layout, id: string): readonly number[] {
   const self = members.indexOf(id);
   const owned: number[] = [];

@@ -1,12 +1,11 @@
 /**
- * The slot map: the layout as Redis Cluster's clients see it. A row of owners is a master and its
- * replicas, in preference order, so that a client which asks the master of a slot coordinates at
- * the first owner (Dynamo 6.4). Members that are down stand at the end of their rows: a client that
- * rereads the map moves on to the next owner, and back once the first is there again. Neighbours
- * with equal rows are one run.
+ * Presents the layout to Redis Cluster clients. A partition's owners appear as a master and its
+ * replicas in preference order, so clients send requests straight to the preferred coordinator
+ * (Dynamo 6.4). Members that are down are listed last, so a client that refreshes the map fails
+ * over to the next owner and returns after recovery. Adjacent partitions with the same owners are
+ * merged into one run.
  *
- * Invariant: the runs cover all slots once, ascending. A map never changes; a new one takes its
- * place.
+ * Invariant: the runs are ascending and cover every slot exactly once. Slot maps are immutable.
  */
 import { assert } from '../../base/assert.ts';
 import type { ClientEndpoint } from './client-endpoint.ts';
@@ -15,7 +14,7 @@ import { type SlotRange, SlotSet } from './slot-set.ts';
 import { slotCount } from './slots.ts';
 
 export interface SlotMapMember {
-  /** 40 hex digits. */
+  /** Node ID, as 40 hex digits. */
   readonly id: string;
   /** The host that clients use. */
   readonly host: string;
@@ -34,17 +33,17 @@ interface SlotRun extends SlotRange {
 export interface SlotMap {
   /** The version of the layout. */
   readonly version: number;
-  /** Index of this node; -1: it is no member. */
+  /** Index of this node in `members`, or -1 if it is not a member. */
   readonly self: number;
   /**
-   * Sorted by id, so that all nodes show them alike. A joining member is among them and owns
-   * nothing.
+   * Sorted by ID, so that all nodes report the same order. Includes joining members, which own no
+   * slots yet.
    */
   readonly members: readonly SlotMapMember[];
   readonly runs: readonly SlotRun[];
 }
 
-/** `members`: the members of the layout, and others to be shown. */
+/** `members` must include every member of the layout and may include other nodes to report. */
 export function slotMapOf(
   layout: Layout,
   members: readonly SlotMapMember[],
@@ -54,7 +53,7 @@ export function slotMapOf(
   const indexes = new Map(sorted.map(({ id }, index) => [id, index]));
   const named = layout.members.map((id) => {
     const index = indexes.get(id);
-    assert(index !== undefined, 'a slot map shows every member of its layout');
+    assert(index !== undefined, 'the slot map must include every member of the layout');
     return index;
   });
   const isDown = (index: number): boolean => sorted[index]?.state === 'down';
@@ -84,7 +83,7 @@ function runsOf(
   return runs;
 }
 
-/** Moves members that are down to the end; the order is the same otherwise. */
+/** Moves members that are down to the end, otherwise preserving the order. */
 function downLast(row: readonly number[], isDown: (member: number) => boolean): readonly number[] {
   if (!row.some(isDown)) return row;
   return [...row.filter((owner) => !isDown(owner)), ...row.filter(isDown)];
@@ -94,7 +93,10 @@ function isSameRow(a: readonly number[], b: readonly number[]): boolean {
   return a.length === b.length && a.every((owner, place) => owner === b[place]);
 }
 
-/** The slots whose master each member is, neighbours joined; by index of the member. */
+/**
+ * Returns, for each member index, the slot ranges for which it is the master. Adjacent ranges are
+ * merged.
+ */
 export function rangesByMaster({ runs, members }: SlotMap): readonly (readonly SlotRange[])[] {
   const ranges: SlotRange[][] = members.map(() => []);
   for (const { start, end, owners } of runs) {
@@ -107,7 +109,7 @@ export function rangesByMaster({ runs, members }: SlotMap): readonly (readonly S
   return ranges;
 }
 
-/** The slots that this node is shown as the master of. */
+/** Returns the slots for which this node is reported as the master. */
 export function slotsOfSelf(map: SlotMap): SlotSet {
   return SlotSet.of(rangesByMaster(map)[map.self] ?? []);
 }

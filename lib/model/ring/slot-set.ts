@@ -1,12 +1,12 @@
 /**
- * A set of slots as a bitmap. A node that shows itself as a Redis Cluster scans only the slots that
- * it is the first owner of. These come in hundreds of short runs, so one bit for each slot is small
+ * A set of hash slots, stored as a bitmap. In Redis Cluster mode, a node scans only the slots for
+ * which it is the master. These form hundreds of short ranges, so one bit per slot is compact
  * enough.
  */
 import { assert } from '../../base/assert.ts';
 import { slotCount } from './slots.ts';
 
-/** First and last slot, both included. */
+/** An inclusive range of slots. */
 export interface SlotRange {
   readonly start: number;
   readonly end: number;
@@ -15,12 +15,12 @@ export interface SlotRange {
 export const slotSetBytes = slotCount / 8;
 
 export class SlotSet {
-  /** Bit `slot % 8` of byte `slot / 8`. Never changed. */
+  /** Immutable bitmap in which a slot is bit `slot % 8` of byte `slot / 8`. */
   readonly bytes: Buffer;
 
-  /** The set keeps `bytes`; the caller must not change them. */
+  /** Takes ownership of `bytes`; the caller must not modify the buffer afterwards. */
   constructor(bytes: Buffer) {
-    assert(bytes.length === slotSetBytes, 'a set of slots has one bit for each');
+    assert(bytes.length === slotSetBytes, 'a slot set must have one bit per slot');
     this.bytes = bytes;
   }
 
@@ -38,7 +38,7 @@ export class SlotSet {
     return ((this.bytes[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0;
   }
 
-  /** The first slot of the set from `slot` on; `slotCount` if there is none. */
+  /** Returns the first slot in the set at or after `slot`, or `slotCount` if there is none. */
   nextFrom(slot: number): number {
     for (let at = slot; at < slotCount; at += 1) {
       if (this.has(at)) return at;

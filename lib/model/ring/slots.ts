@@ -1,7 +1,8 @@
 /**
- * Where a key lies on the ring. The hash space is Redis Cluster's: CRC16/XMODEM of the key, or of
- * its hash tag (the text between the first `{` and the next `}`, if not empty), modulo 16384. Keys
- * that share a tag share a slot. A partition is a run of 16384/Q slots (Dynamo 6.2, strategy 3).
+ * Maps keys to slots and partitions. As in Redis Cluster, the slot is the CRC16/XMODEM of the key
+ * modulo 16384. If the key has a hash tag (non-empty text between the first `{` and the next `}`),
+ * only the tag is hashed. Each of the Q partitions is a range of 16384/Q slots (Dynamo 6.2,
+ * strategy 3).
  */
 import { assert } from '../../base/assert.ts';
 
@@ -26,7 +27,7 @@ export function slotOf(key: Buffer): number {
   return crc % slotCount;
 }
 
-/** The slot of a key whose first brace opens just before `start`. */
+/** Returns the slot of a key whose first `{` is at `start - 1`. */
 function slotOfTag(key: Buffer, start: number): number {
   let end = start;
   while (end < key.length && key[end] !== closeBrace) end += 1;
@@ -38,7 +39,7 @@ function slotOfTag(key: Buffer, start: number): number {
 }
 
 export function partitionOf(slot: number, partitions: number): number {
-  assert(slot >= 0 && slot < slotCount, 'a slot is 0..16383');
+  assert(slot >= 0 && slot < slotCount, 'slot must be in the range 0..16383');
   return Math.floor((slot * partitions) / slotCount);
 }
 

@@ -1,9 +1,11 @@
 /**
- * What each kind of update does to a value: pure functions from the value that was read to an
- * effect, with Redis 7.0's rules, limits and error texts. The effect `none` writes nothing.
+ * Applies updates to string values. Each rule is a pure function from the current value to an
+ * effect, following the semantics, limits and error texts of Redis 7.0. The effect `none` writes
+ * nothing.
  *
- * Expiry: `set` replaces it (unless KEEPTTL), all other changes of bytes keep it, `expire` and
- * `persist` change nothing else. A value without expiry counts as infinite under GT and LT.
+ * `set` replaces the expiry unless KEEPTTL is given, other value changes preserve it, and `expire`
+ * and `persist` change only the expiry. For GT and LT, a value without an expiry has an infinite
+ * TTL.
  */
 import { brieflyFrom, emptyBytes } from '../../base/bytes.ts';
 import { notAnInteger } from '../../base/errors.ts';
@@ -12,13 +14,16 @@ import { addLongDoubles, formatLongDouble, parseLongDouble } from './long-double
 import type { Effect, ExpireCondition, Update, UpdateKind, Visible } from './update.ts';
 
 export interface ApplyLimits {
-  /** How long a string can grow, if it is not longer already. */
+  /**
+   * Maximum size to which a string may grow. A string that is already larger can still be modified
+   * in place.
+   */
   readonly stringBytesMax: number;
 }
 
 /**
- * The same in a ring of several nodes: a short request makes a string of any length, with which all
- * its owners would be busy for so long that others took them for down.
+ * Maximum size to which a string may grow in a multi-node ring. Without this limit, a short request
+ * could create a string large enough to stall all its owners until their peers consider them down.
  */
 export const ringStringBytesMax: number = 64 * 1024 * 1024;
 
@@ -108,8 +113,8 @@ const rules: Rules = {
 };
 
 /**
- * `current`: what a reader sees now, undefined = nothing. Neither it nor the update is changed; the
- * bytes of the effect may be the update's own.
+ * Returns the effect of `update` on `current`, which is undefined for a missing key. Neither
+ * argument is modified, but the effect may share the update's buffer.
  */
 export function applyUpdate(
   update: Update,
@@ -129,12 +134,12 @@ function error(text: string): Effect {
   return { kind: 'error', text };
 }
 
-/** New bytes that keep the old expiry. */
+/** Returns an effect that replaces the value and preserves its expiry. */
 function changed(current: Visible | undefined, bytes: Buffer): Effect {
   return { kind: 'value', bytes, expireAtMs: current?.expireAtMs ?? 0 };
 }
 
-/** A copy of the value with at least `bytesMin` bytes, filled up with zeros. */
+/** Returns a copy of the value, zero-padded to the given minimum length. */
 function grown(current: Visible | undefined, bytesMin: number): Buffer {
   const old = current?.bytes ?? emptyBytes;
   const result = Buffer.alloc(Math.max(old.length, bytesMin));

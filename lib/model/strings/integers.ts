@@ -1,37 +1,37 @@
 /**
- * Integers as Redis reads them from values and arguments: decimal text of a signed 64-bit number in
- * its only canonical form. No spaces, no plus sign, no leading zeros, no `-0`. Text that passes is
- * also what `OBJECT ENCODING` calls `int`. Source: string2ll of Redis' util.c.
+ * Parses integers as Redis does: canonical decimal text of a signed 64-bit number, with no spaces,
+ * plus sign, leading zeros or `-0`. `OBJECT ENCODING` reports exactly these strings as `int`.
+ * Source: string2ll in Redis' util.c.
  */
 export const int64Min: bigint = -(2n ** 63n);
 export const int64Max: bigint = 2n ** 63n - 1n;
 
-/** Digits that always fit a safe integer. */
+/** Any number with this many digits is a safe integer. */
 const shortDigitsMax = 15;
 const longDigitsMax = 19;
 const minus = 0x2d;
 const zero = 0x30;
 const nine = 0x39;
 
-/** undefined: not the canonical text of a signed 64-bit integer. */
+/** Returns undefined unless `text` is a canonical signed 64-bit integer. */
 export function parseInt64(text: Uint8Array): bigint | undefined {
   const value = parseDigits(text);
   return typeof value === 'number' ? BigInt(value) : value;
 }
 
-/** As `parseInt64`, as a number where that is exact. */
+/** Like `parseInt64`, but returns a number if the value is a safe integer. */
 export function parseInteger(text: Uint8Array): number | bigint | undefined {
   const value = parseDigits(text);
   return typeof value === 'bigint' ? numberIfExact(value) : value;
 }
 
-/** Integers are numbers where those are exact, because they are faster. */
+/** Converts a bigint to a number, which is faster, if no precision is lost. */
 export function numberIfExact(value: bigint): number | bigint {
   const exact = Number(value);
   return Number.isSafeInteger(exact) ? exact : value;
 }
 
-/** A number if the text is short. */
+/** Returns a number for short input, a bigint for long input, and undefined for invalid input. */
 function parseDigits(text: Uint8Array): number | bigint | undefined {
   const digitsAt = text[0] === minus ? 1 : 0;
   const digits = text.length - digitsAt;
@@ -59,7 +59,7 @@ export function fitsInt64(value: bigint): boolean {
   return value >= int64Min && value <= int64Max;
 }
 
-/** -1: not a digit. */
+/** Returns the digit's value, or -1 if the byte is not a digit. */
 function digitAt(text: Uint8Array, at: number): number {
   const code = text[at] ?? 0;
   return code >= zero && code <= nine ? code - zero : -1;

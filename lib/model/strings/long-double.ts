@@ -1,13 +1,14 @@
 /**
- * The arithmetic of INCRBYFLOAT. Redis adds in `long double`, which on x86-64 is a binary float of
- * 64 bits of mantissa, and prints with "%.17Lf" less trailing zeros. Doubles would answer otherwise
- * (0.1 + 0.2 is 0.3 here), and clients compare the text, so the same float is built on BigInt:
+ * Arithmetic for INCRBYFLOAT. Redis adds in `long double`, which has a 64-bit mantissa on x86-64,
+ * and formats the result with "%.17Lf", removing trailing zeros. Doubles would give different
+ * results (0.1 + 0.2 must be 0.3) and clients compare the text, so the format is emulated with
+ * BigInt:
  *
  *   value = mantissa * 2^exponent,  |mantissa| <= 2^64,  exponent >= -16445,  |value| < 2^16384
  *
- * Every operation computes exactly and rounds once, to nearest, ties to even. The sign of zero is
- * not kept, for Redis prints -0 as 0. Source: string2ld and ld2string of Redis 7.0's util.c, the
- * extended format of the Intel manuals (volume 1, 4.2.2).
+ * Each operation computes the exact result and rounds once, to nearest with ties to even. The sign
+ * of zero is dropped because Redis prints -0 as 0. Sources: string2ld and ld2string in Redis 7.0's
+ * util.c, and the extended format in the Intel manuals (volume 1, 4.2.2).
  */
 export type LongDouble =
   | { readonly kind: 'finite'; readonly mantissa: bigint; readonly exponent: number }
@@ -18,11 +19,11 @@ const exponentMin = -16445;
 /** Values of 2^16384 and above are infinite. */
 const magnitudeBitsMax = 16384;
 const fractionDigits = 17;
-/** Redis' buffer, the end of the string included. */
+/** Size of the parse buffer in Redis, including the NUL terminator. */
 const textBytesMax = 5 * 1024;
 /**
- * Powers of ten safely beyond the largest and the smallest value: what lies there need not be
- * built.
+ * Decimal exponents safely outside the representable range. Input beyond them overflows or
+ * underflows without being computed.
  */
 const decimalPlacesMax = 4940;
 const decimalPlacesMin = -4960;
@@ -34,7 +35,10 @@ const infiniteText = /^[+-]?inf(inity)?$/i;
 const nought: LongDouble = { kind: 'finite', mantissa: 0n, exponent: 0 };
 const infinite: LongDouble = { kind: 'infinite' };
 
-/** undefined: no float, or one that overflows or underflows to zero. Infinity itself is a float. */
+/**
+ * Returns undefined if the text is not a float, overflows, or underflows to zero. A literal
+ * infinity is accepted.
+ */
 export function parseLongDouble(bytes: Uint8Array): LongDouble | undefined {
   if (bytes.length >= textBytesMax) return undefined;
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
@@ -54,7 +58,10 @@ export function parseLongDouble(bytes: Uint8Array): LongDouble | undefined {
   return sign === '-' ? { ...value, mantissa: -value.mantissa } : value;
 }
 
-/** Infinite if a summand or the sum is (or would be NaN). */
+/**
+ * The result is infinite if an operand is infinite or the sum overflows. NaN is also reported as
+ * infinite.
+ */
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   if (a.kind === 'infinite' || b.kind === 'infinite') return infinite;
   const exponent = Math.min(a.exponent, b.exponent);
@@ -65,7 +72,7 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   return value.kind === 'finite' ? { ...value, mantissa: -value.mantissa } : value;
 }
 
-/** Prints the value as "%.17Lf" without trailing zeros; undefined if it is infinite. */
+/** Formats the value like "%.17Lf" without trailing zeros. Returns undefined for infinity. */
 export function formatLongDouble(value: LongDouble): string | undefined {
   if (value.kind === 'infinite') return undefined;
   const { mantissa, exponent } = value;
@@ -80,14 +87,15 @@ export function formatLongDouble(value: LongDouble): string | undefined {
   return `${negative ? '-' : ''}${whole}${fraction === '' ? '' : `.${fraction}`}`;
 }
 
-/** digits * 10^exponent; digits start with a non-zero one. */
+/** Returns digits * 10^exponent. `digits` must have no leading zeros. */
 function fromDecimal(digits: string, exponent: number): LongDouble {
   const places = digits.length + exponent;
   if (places > decimalPlacesMax) return infinite;
   if (places < decimalPlacesMin) return nought;
   const whole = BigInt(digits);
   if (exponent >= 0) return rounded(whole * 10n ** BigInt(exponent), 0);
-  // Enough bits that the last one, which says whether there was a remainder, cannot round wrong.
+  // Compute extra quotient bits and append a sticky bit for the remainder, so that rounding is
+  // correct.
   const divisor = 10n ** BigInt(-exponent);
   const shift = Math.max(0, mantissaBits + 2 + bitsOf(divisor) - bitsOf(whole));
   const dividend = whole << BigInt(shift);
@@ -95,7 +103,7 @@ function fromDecimal(digits: string, exponent: number): LongDouble {
   return rounded((dividend / divisor) * 2n + remainder, -shift - 1);
 }
 
-/** digits * 2^exponent; digits start with a non-zero one. */
+/** Returns digits * 2^exponent. `digits` is hexadecimal and must have no leading zeros. */
 function fromHex(digits: string, exponent: number): LongDouble {
   const bits = 4 * digits.length + exponent;
   if (bits > magnitudeBitsMax + 4) return infinite;
@@ -103,7 +111,7 @@ function fromHex(digits: string, exponent: number): LongDouble {
   return rounded(BigInt(`0x${digits}`), exponent);
 }
 
-/** mantissa * 2^exponent, mantissa >= 0, as the nearest value of the format. */
+/** Rounds mantissa * 2^exponent to the nearest long double. `mantissa` must not be negative. */
 function rounded(mantissa: bigint, exponent: number): LongDouble {
   const shift = Math.max(bitsOf(mantissa) - mantissaBits, exponentMin - exponent, 0);
   const kept = shiftedRight(mantissa, BigInt(shift));
@@ -111,7 +119,7 @@ function rounded(mantissa: bigint, exponent: number): LongDouble {
   return { kind: 'finite', mantissa: kept, exponent: exponent + shift };
 }
 
-/** value / 2^shift to the nearest integer, ties to even; value >= 0. */
+/** Divides a non-negative value by 2^shift, rounding to nearest with ties to even. */
 function shiftedRight(value: bigint, shift: bigint): bigint {
   if (shift === 0n) return value;
   const kept = value >> shift;

@@ -1,15 +1,15 @@
 /**
- * The sent form of an update, for the owner that runs it. Canonical: equal updates are equal bytes,
- * and every other way to write the same update is refused. The frame around it says where it ends,
- * so the last field has no length of its own.
+ * The wire format of an update that is forwarded to its coordinator. It is canonical: equal updates
+ * have equal bytes, and any other encoding is rejected. The last field has no length prefix because
+ * the enclosing frame delimits it.
  *
  *   u8 kind, then by kind
- *   set              u8 flags | expireAtMs (7) if it has one | bytes
+ *   set              u8 flags | expireAtMs (7) if present | bytes
  *   append           bytes
  *   set-range        offset (7) | bytes
  *   set-bit          offset (7) | u8 bit
  *   increment        by (8, signed)
- *   increment-float  its decimal text
+ *   increment-float  decimal text
  *   expire           expireAtMs (7) | u8 condition and `onlyString`
  *   persist, delete  nothing, or u8 1 for `onlyString`
  *
@@ -24,17 +24,20 @@ type UpdateOf = { readonly [U in Update as U['kind']]: U };
 
 interface Form<U extends Update> {
   readonly code: number;
-  /** How many bytes follow the code. */
+  /** Returns the encoded size, excluding the kind byte. */
   bytes(update: U): number;
   write(target: Buffer, offset: number, update: U): number;
   read(reader: ByteReader): U;
 }
 
-/** How a `set` expires (two bits), its condition (two bits), and whether it reads. */
+/**
+ * Flags of a `set`: expiry mode (two bits), condition (two bits), and whether it returns the old
+ * value.
+ */
 const setFlags = { expiry: 3, expiresAt: 1, keepsExpiry: 2, nx: 4, xx: 8, readsOld: 16, all: 31 };
 const conditionFlags = { nx: 1, xx: 2, gt: 4, lt: 8, onlyString: 16, all: 31 };
 
-/** All that an update has whose kind says the rest. */
+/** The only field of the `persist` and `delete` updates. */
 interface OnlyString {
   readonly onlyString?: boolean;
 }
@@ -124,34 +127,35 @@ const formOfCode: readonly (Form<Update> | undefined)[] = Object.values(forms).r
   return byCode;
 }, []);
 
-/** Exactly what `writeUpdate` will write. */
+/** Returns the exact number of bytes that `writeUpdate` will write. */
 export function updateBytes(update: Update): number {
   return 1 + formOf(update).bytes(update);
 }
 
-/** Returns the offset behind the update. Its values are copied. */
+/** Encodes an update into `target`, copying its values. Returns the offset after the update. */
 export function writeUpdate(target: Buffer, offset: number, update: Update): number {
   const form = formOf(update);
   const end = form.write(target, target.writeUInt8(form.code, offset), update);
-  assert(end <= target.length, 'there is room for the update');
+  assert(end <= target.length, 'the buffer is too small for the update');
   return end;
 }
 
 /**
- * Reads the update that fills `source` from `start` to `end`. Its values are views of `source`.
- * Throws a CodecError.
+ * Decodes the update between `start` and `end`. The returned values are views into `source`. Throws
+ * a CodecError on malformed input.
  */
 export function decodeUpdate(source: Buffer, start = 0, end: number = source.length): Update {
   const reader = new ByteReader('an update', source, start, end);
   const code = reader.byte();
   const form = formOfCode[code];
-  if (form === undefined) throw new CodecError(`update kind ${code} is not known to this version`);
+  if (form === undefined)
+    throw new CodecError(`update kind ${code} is not supported by this version`);
   const update = form.read(reader);
   reader.finish();
   return update;
 }
 
-/** The row of a kind takes the updates of that kind, which the types cannot say for a union. */
+/** The cast is needed because TypeScript cannot correlate a union's kind with its table entry. */
 function formOf({ kind }: Update): Form<Update> {
   return forms[kind] as Form<Update>;
 }
@@ -192,8 +196,7 @@ function readSet(reader: ByteReader): UpdateOf['set'] {
   const instant = expiry === setFlags.expiresAt ? reader.instant() : 0;
   if (expiry === setFlags.expiresAt && instant === 0) throw reader.notCanonical();
   const bytes = reader.rest();
-  // The same object shape as a plain SET has elsewhere, so that V8 compiles one fast function for
-  // both.
+  // Use the same object shape as other plain SETs, so that V8 keeps their call sites monomorphic.
   if (flags === 0) return { kind: 'set', bytes, expireAtMs: 0 };
   return {
     kind: 'set',

@@ -1,10 +1,10 @@
 /**
- * What a write does to a value, as data: a kind and its arguments. It travels to the owner that
- * runs it, which applies the pure function of `apply.ts` to the value it has read. What the command
- * answers is derived from the state before and after.
+ * Describes a write to a string key as data: a kind and its arguments. The update is sent to the
+ * coordinator, which applies it to the current value with the pure functions in `apply.ts`. The
+ * command's reply is derived from the values before and after.
  */
 
-/** What a reader sees under a key: bytes and their expiry (ms since 1970, 0 = never). */
+/** A key's value as a reader sees it, with its expiry time in Unix milliseconds (0 for none). */
 export interface Visible {
   readonly bytes: Buffer;
   readonly expireAtMs: number;
@@ -22,25 +22,30 @@ export type ExpireCondition = {
 export const unconditionally: ExpireCondition = { nx: false, xx: false, gt: false, lt: false };
 
 export type Update =
-  /** expireAtMs 'keep': KEEPTTL. condition: nx only if absent, xx only if present. */
+  /**
+   * An `expireAtMs` of 'keep' means KEEPTTL. 'nx' writes only if the key is missing, and 'xx' only
+   * if it exists.
+   */
   | {
       readonly kind: 'set';
       readonly bytes: Buffer;
       readonly expireAtMs: number | 'keep';
       readonly condition?: 'nx' | 'xx' | undefined;
-      /** The answer needs the old value (GETSET, SET .. GET), so it must be read first. */
+      /**
+       * True if the reply needs the old value (GETSET, SET ... GET), which must then be read first.
+       */
       readonly readsOld?: boolean;
     }
   | { readonly kind: 'append'; readonly bytes: Buffer }
   | { readonly kind: 'set-range'; readonly offset: number; readonly bytes: Buffer }
   | { readonly kind: 'set-bit'; readonly offset: number; readonly bit: 0 | 1 }
-  /** by: signed 64 bit. */
+  /** `by` is a signed 64-bit integer. */
   | { readonly kind: 'increment'; readonly by: bigint }
-  /** by: decimal text, already checked. */
+  /** `by` is decimal text that has already been validated. */
   | { readonly kind: 'increment-float'; readonly by: string }
   /**
-   * An instant in the past deletes. `onlyString`: other types are refused (GETEX, GETDEL); set only
-   * where all members know of collections.
+   * An expiry time in the past deletes the key. `onlyString` rejects keys of other types (GETEX,
+   * GETDEL); it is set only if all members support collections.
    */
   | {
       readonly kind: 'expire';
@@ -53,11 +58,11 @@ export type Update =
 
 export type UpdateKind = Update['kind'];
 
-/** The effect of an update on a record. `expiry` keeps the bytes and their order. */
+/** The effect of an update on a record. `expiry` preserves the value and its order timestamp. */
 export type Effect =
   | { readonly kind: 'none' }
   | { readonly kind: 'value'; readonly bytes: Buffer; readonly expireAtMs: number }
   | { readonly kind: 'expiry'; readonly expireAtMs: number }
   | { readonly kind: 'delete' }
-  /** The whole RESP error text. */
+  /** `text` is the complete RESP error, including its prefix. */
   | { readonly kind: 'error'; readonly text: string };

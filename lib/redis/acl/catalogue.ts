@@ -1,7 +1,7 @@
-/** The commands that the rules of users speak of, each with its categories. */
+/** The commands and categories that ACL rules can refer to. */
 import { CommandSet } from './command-set.ts';
 
-/** In the order of ACL CAT. */
+/** Listed in the order that ACL CAT reports. */
 export const categories: readonly string[] = [
   ...['keyspace', 'read', 'write', 'set', 'sortedset', 'list', 'hash', 'string', 'bitmap'],
   ...['hyperloglog', 'geo', 'stream', 'pubsub', 'admin', 'fast', 'slow', 'blocking', 'dangerous'],
@@ -9,14 +9,14 @@ export const categories: readonly string[] = [
 ];
 
 export interface KnownCommand {
-  /** Lower case, with its parent: `get`, `config|get`. */
+  /** Full lower-case name, such as `get` or `config|get`. */
   readonly name: string;
   readonly categories: readonly string[];
 }
 
 export interface Category {
   readonly members: CommandSet;
-  /** What a rule about it changes: its members, and all subcommands of those. */
+  /** The commands that a rule for this category affects: its members and all their subcommands. */
   readonly families: CommandSet;
   /** The commands that `-@category` denies: `families`, and later additions to the category. */
   readonly denied: CommandSet;
@@ -29,11 +29,11 @@ export interface Category {
 const laterAdditions: { readonly [category: string]: readonly string[] } = { blocking: ['wait'] };
 
 export class Catalogue {
-  /** A command stands before its subcommands. */
+  /** All command names, with each command before its subcommands. */
   readonly names: readonly string[];
   readonly all: CommandSet;
   readonly none: CommandSet;
-  /** By name: the command itself and its subcommands. */
+  /** Maps a command name to the set containing that command and its subcommands. */
   readonly families: ReadonlyMap<string, CommandSet>;
   readonly categories: ReadonlyMap<string, Category>;
 

@@ -1,6 +1,6 @@
-/** A set of commands, a bit for each: there may be thousands of users. Immutable. */
+/** An immutable set of commands, stored as a bitmap because there may be thousands of users. */
 export class CommandSet {
-  /** By name: which bit. Shared by all sets. */
+  /** Maps each command name to its bit index. Shared by all sets. */
   readonly places: ReadonlyMap<string, number>;
   readonly words: Uint32Array;
 
@@ -31,7 +31,6 @@ export class CommandSet {
     return this.#combined(others, (mine, theirs) => mine & ~theirs);
   }
 
-  /** How many are in both. */
   countIn(others: CommandSet): number {
     let count = 0;
     for (let at = 0; at < this.words.length; at += 1) {
@@ -50,7 +49,7 @@ export class CommandSet {
   }
 }
 
-/** How many bits of the word are set: of each two, of each four, then all sums at once. */
+/** Counts the set bits by summing pairs, then nibbles, then bytes. */
 function bitsOf(word: number): number {
   const pairs = word - ((word >>> 1) & 0x55555555);
   const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);

@@ -1,4 +1,4 @@
-/** Whether a user may do what a request asks. Pure. */
+/** Pure functions that check a request against a user's ACL permissions. */
 import { lowerAscii } from '../../base/ascii.ts';
 import { globMatches } from '../../base/glob.ts';
 import type { Rights } from './rights.ts';
@@ -12,7 +12,7 @@ export interface KeyUse {
 
 export interface ChannelUse {
   readonly channel: Buffer;
-  /** Many channels at once: it must be allowed as it is written. */
+  /** True for a pattern subscription, which must match an allowed pattern literally. */
   readonly isPattern: boolean;
 }
 
@@ -22,15 +22,15 @@ export interface DatabaseUse {
   readonly label: string;
 }
 
-/** What a request asks for. */
+/** The command, databases, keys and channels that a request needs access to. */
 export interface Wish {
-  /** Full name; undefined: a command that everyone may use. */
+  /** Full command name, or undefined if the command is exempt from command permissions. */
   readonly command: string | undefined;
   readonly firstArgument: Buffer | undefined;
   databases(): readonly DatabaseUse[];
   keys(): readonly KeyUse[];
   channels(): readonly ChannelUse[];
-  /** It reads keys that it does not name. */
+  /** True if the command can read keys that are not named in its arguments. */
   readsAnyKey(): boolean;
 }
 
@@ -43,7 +43,10 @@ export type Denial =
 
 type Found = Denial & { readonly rank: number; readonly at: number };
 
-/** Undefined: it may. Of what several selectors lack, it names what came furthest. */
+/**
+ * Returns undefined if any selector allows the request. Otherwise returns the denial from the
+ * selector that passed the most checks.
+ */
 export function denialOf({ selectors }: Rights, wish: Wish): Denial | undefined {
   let furthest: Found | undefined;
   for (const selector of selectors) {

@@ -1,12 +1,12 @@
-/** What was refused to users of late, for ACL LOG. Pure. Texts have a character for each byte. */
+/** The in-memory log of recent access denials, for ACL LOG. Strings are latin1. */
 export interface Refused {
   readonly reason: 'command' | 'key' | 'channel' | 'database' | 'auth' | 'tls-cert';
-  /** Where it was asked: by itself, in a transaction, or in a script. */
+  /** Whether the command was issued directly, in a transaction or from a script. */
   readonly context: 'toplevel' | 'multi' | 'lua';
-  /** The command, key or channel. */
+  /** The command, key or channel that was denied. */
   readonly object: string;
   readonly user: string;
-  /** The client that asked last, as CLIENT LIST shows it. */
+  /** The most recently denied client, in CLIENT LIST format. */
   readonly client: string;
 }
 
@@ -15,14 +15,17 @@ export interface DenialEntry extends Refused {
   readonly atMs: number;
 }
 
-/** The same again within this time, among so many newest, is counted in one entry. */
+/**
+ * A repeated denial is merged into a matching entry that is at most this old and among the
+ * `maxGroupingEntries` newest.
+ */
 const groupedMs = 60_000;
 const groupedEntries = 10;
 
 export class DenialLog {
   #entries: readonly DenialEntry[] = [];
 
-  /** Newest first. */
+  /** The log entries, newest first. */
   get entries(): readonly DenialEntry[] {
     return this.#entries;
   }

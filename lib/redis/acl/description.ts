@@ -1,6 +1,6 @@
 /**
- * Rights as rules, as ACL LIST shows them and files hold them: applied to a new user they make the
- * same rights again.
+ * Formats permissions as ACL rules, for ACL LIST and ACL files. Applying the rules to a new user
+ * reproduces the same permissions.
  */
 import type { Catalogue } from './catalogue.ts';
 import type { Rights } from './rights.ts';
@@ -63,8 +63,8 @@ export function describe(rights: Rights, catalogue: Catalogue): string {
 }
 
 /**
- * From all commands or from none, first the categories that fit best, then single commands. Each
- * rule is applied at once, so the next one corrects what it did too much.
+ * Builds the command rules: `+@all` or `-@all`, then the best-matching categories, then individual
+ * commands. Each rule is applied as it is emitted, so later rules can correct any overshoot.
  */
 function commandRules(selector: Selector, catalogue: Catalogue): readonly string[] {
   const [begin, sign] = selector.beganWithAll ? ['+@all', '-'] : ['-@all', '+'];
@@ -87,8 +87,9 @@ function commandRules(selector: Selector, catalogue: Catalogue): readonly string
 }
 
 /**
- * Those of which more is changed than not, the purest first, then the largest. A category that was
- * told leaves the count, so that no other one is told for its sake.
+ * Greedily picks categories in which most commands differ from the `+@all` or `-@all` baseline,
+ * preferring fewer exceptions and then more matches. Commands in a picked category no longer count
+ * toward other categories.
  */
 function fittingCategories(selector: Selector, catalogue: Catalogue): readonly string[] {
   const { beganWithAll } = selector;

@@ -1,6 +1,6 @@
 /**
- * What a user is allowed, and by which passwords it is known. Pure: rules as text make rights, and
- * every rule makes new ones, so that a list of rules counts as a whole or not at all.
+ * A user's ACL permissions and passwords. Permissions are immutable and each rule returns a new
+ * value, so a list of rules can be applied atomically.
  */
 import { lowerAscii, splitAscii } from '../../base/ascii.ts';
 import type { Catalogue } from './catalogue.ts';
@@ -9,22 +9,25 @@ import { applyToSelector, emptySelector, type Selector } from './selector.ts';
 
 export interface Rights {
   readonly isOn: boolean;
-  /** Any password will do. */
+  /** True if any password is accepted. */
   readonly nopass: boolean;
-  /** Whether RESTORE checks what it is given; here it always does. Undefined: not said. */
+  /**
+   * The `sanitize-payload` flag, or undefined if no rule set it. It has no effect, because RESTORE
+   * always validates its payload.
+   */
   readonly sanitizes: boolean | undefined;
-  /** SHA-256, hexadecimal. */
+  /** SHA-256 password hashes, in hex. */
   readonly passwords: readonly string[];
-  /** The first is the user's own, the others stand in parentheses. */
+  /** The root selector, followed by any selectors given in parentheses. */
   readonly selectors: readonly [Selector, ...Selector[]];
 }
 
-/** What rules mean depends on it. */
+/** The settings and dependencies needed to interpret ACL rules. */
 export interface RuleTerms {
   readonly catalogue: Catalogue;
-  /** In hexadecimal; the text has one character for each byte. */
+  /** Returns the hex SHA-256 digest of a latin1 string. */
   readonly sha256: (text: string) => string;
-  /** acl-pubsub-default: whether a new user may use all channels. */
+  /** True if new users may access all channels (acl-pubsub-default). */
   readonly allChannels: boolean;
 }
 
@@ -51,7 +54,7 @@ const words = new Map<string, Step>([
   ['reset', (_, terms) => ({ ...newRights(terms), sanitizes: true })],
 ]);
 
-/** Throws a RuleError. */
+/** Throws an `AclRuleError` if the rule is invalid. */
 function applyRule(rights: Rights, rule: string, terms: RuleTerms): Rights {
   if (rule === '') return rights;
   const word = words.get(lowerAscii(rule));
@@ -96,7 +99,7 @@ function withoutPassword(rights: Rights, password: string): Rights {
   return { ...rights, passwords };
 }
 
-/** `onError` gets each rule that is refused, and the reason; it may throw. */
+/** Applies the rules in order. `onError` is called for each invalid rule and may throw to abort. */
 export function applyRules(
   rights: Rights,
   rules: readonly string[],
@@ -116,8 +119,8 @@ export function applyRules(
 }
 
 /**
- * Joins a selector that was written as several words: `(+get`, `~a)`. `open`: where one begins that
- * does not end.
+ * Rejoins selectors that were split across arguments, such as `(+get` and `~a)`. `unclosed` is the
+ * first word of a selector that has no closing parenthesis.
  */
 export function joinSelectors(words: readonly string[]): {
   readonly rules: readonly string[];
@@ -142,7 +145,7 @@ export function joinSelectors(words: readonly string[]): {
   return { rules, open };
 }
 
-/** Whether it may do everything, so that no request needs a look. */
+/** True if the user has full access, so per-request checks can be skipped. */
 export function isUnlimited({ selectors }: Rights, { all }: Catalogue): boolean {
   return selectors.some(
     ({ commands, keys, channels, databases }) =>

@@ -1,4 +1,4 @@
-/** Why a rule is refused, in the words of Redis. */
+/** Errors for invalid ACL rules, using the same texts as Redis. */
 const pattern = (flag: string, reset: string, what: string): string =>
   `Adding a pattern after the * pattern (or the '${flag}' flag) is not valid and does not have ` +
   `any effect. Try '${reset}' to start with an empty list of ${what}`;

@@ -1,4 +1,4 @@
-/** Random dots, vectors and records that keep the invariant, for the property specs. */
+/** fast-check generators for valid dots, version vectors and records. */
 import fc from 'fast-check';
 import { type Record, type Sibling, siblingKind } from '../../../lib/model/causal/record.ts';
 import {
@@ -21,11 +21,11 @@ export const anyStamp = fc.oneof(
 export const anyDot = fc.record({ actor: u48, stamp: anyStamp });
 export const anyVector = fc.array(anyDot, { maxLength: 8 }).map(makeVersionVector);
 
-/** Few actors and stamps, so that vectors and siblings of two records meet. */
+/** Draws from a small range of actors and timestamps, so that generated records often overlap. */
 const closeDot = fc.record({ actor: fc.nat({ max: 3 }), stamp: fc.integer({ min: 1, max: 5 }) });
 export const closeVector = fc.array(closeDot, { maxLength: 6 }).map(makeVersionVector);
 
-/** The one write that a dot names: everything else about it follows from the dot. */
+/** Derives a sibling deterministically from its dot. */
 export function siblingOf(dot: Dot, variant = 0): Sibling {
   const { actor, stamp } = dot;
   return {
@@ -42,7 +42,10 @@ function recordOf(vv: VersionVector, siblings: readonly Sibling[]): Record {
   return { vv, siblings: [...byDot.values()].sort((a, b) => compareDots(a.dot, b.dot)) };
 }
 
-/** Records over few dots. `variants` above 1: one dot may carry different contents. */
+/**
+ * Generates records from a small set of dots. If `variants` > 1, the same dot can carry different
+ * values.
+ */
 export function closeRecord(variants = 1): fc.Arbitrary<Record> {
   const sibling = fc.tuple(closeDot, fc.nat({ max: variants - 1 }));
   return fc.tuple(closeVector, fc.array(sibling, { maxLength: 6 })).map(([seen, chosen]) =>
@@ -53,7 +56,7 @@ export function closeRecord(variants = 1): fc.Arbitrary<Record> {
   );
 }
 
-/** Records over the whole range of every field. */
+/** Generates records that span the full range of every field. */
 export const anyRecord: fc.Arbitrary<Record> = fc
   .tuple(
     anyVector,

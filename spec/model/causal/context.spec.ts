@@ -22,8 +22,8 @@ const vv = makeVersionVector([
   { actor: 2 ** 48 - 1, stamp: Number.MAX_SAFE_INTEGER },
 ]);
 
-describe('context', () => {
-  it('opens to the vector that was sealed', () => {
+describe('causal context codec', () => {
+  it('round-trips any version vector', () => {
     fc.assert(
       fc.property(anyVector, fc.nat({ max: 15 }), fc.uint8Array(), (seen, db, bytes) => {
         const text = codec.seal(db, Buffer.from(bytes), seen);
@@ -33,32 +33,32 @@ describe('context', () => {
     );
   });
 
-  it('is the empty text when nothing was seen, of any key and ring', () => {
+  it('encodes an empty vector as the empty string, valid for any key and ring', () => {
     expect(codec.seal(0, key, [])).to.equal('');
     expect(codec.open(Buffer.alloc(0))).to.equal(undefined);
     expect(stranger.openFor(3, key, Buffer.alloc(0))).to.deep.equal([]);
   });
 
-  it('has one place for all contexts of a key, under which others can be sealed', () => {
+  it('gives all contexts of a key the same key hash, which can seal new contexts', () => {
     const opened = codec.open(Buffer.from(codec.seal(0, key, vv)));
     const other = codec.open(Buffer.from(codec.seal(0, key, [{ actor: 5, stamp: 5 }])));
     expect(opened?.place).to.deep.equal(other?.place);
     expect(codec.sealPlace(opened?.place ?? Buffer.alloc(8), vv)).to.equal(codec.seal(0, key, vv));
   });
 
-  it('is refused for another key or database', () => {
+  it('rejects a context for another key or database', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
     const refused = 'BADCONTEXT the context is of another key';
     expect(() => codec.openFor(0, Buffer.from('cart:8'), text)).to.throw(refused);
     expect(() => codec.openFor(1, key, text)).to.throw(refused);
   });
 
-  it('is refused by another ring, which says so', () => {
+  it('rejects a context issued by another ring with a specific error', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
     expect(() => stranger.open(text)).to.throw('BADCONTEXT the context was made by another ring');
   });
 
-  it('is refused with any one character changed, added or lost', () => {
+  it('rejects a context with any single character changed, inserted or removed', () => {
     for (const entries of [1, 2, 3]) {
       const seen = Array.from({ length: entries }, (_, actor) => ({ actor, stamp: 9 }));
       const text = codec.seal(0, key, seen);
@@ -76,19 +76,19 @@ describe('context', () => {
     }
   });
 
-  it('names a format that this version does not know', () => {
+  it('reports the number of an unsupported context format', () => {
     const bytes = Buffer.from(codec.seal(0, key, vv), 'base64url');
     bytes[0] = 2;
     const text = Buffer.from(bytes.toString('base64url'));
     expect(() => codec.open(text)).to.throw('BADCONTEXT format 2 is not known to this version');
   });
 
-  it('refuses a vector out of order even with a good MAC', () => {
+  it('rejects an unsorted version vector even if the MAC is valid', () => {
     const text = Buffer.from(codec.seal(0, key, [...vv].reverse()));
     expect(() => codec.open(text)).to.throw('BADCONTEXT the context is damaged');
   });
 
-  it('is refused beyond 64 KB, on the way in and on the way out', () => {
+  it('rejects contexts over 64 KB when encoding and decoding', () => {
     const of = (count: number) =>
       Array.from({ length: count }, (_, actor) => ({ actor, stamp: 1 }));
     const longest = codec.seal(0, key, of(3778));

@@ -1,7 +1,8 @@
 /**
- * The algebra against an oracle that keeps full causal histories as explicit sets of writes: what a
- * replica has seen is a set, a write names the set it supersedes, and a value is live where no write
- * that was seen names it. Vectors, dots and stamps have no part in the oracle.
+ * Checks the record operations against an oracle that tracks full causal histories as explicit sets
+ * of writes. Each replica has a set of seen writes, each write lists the writes that it supersedes,
+ * and a value is live unless a seen write supersedes it. The oracle uses no vectors, dots or
+ * timestamps.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -33,11 +34,11 @@ interface Write {
   readonly supersedes: Seen;
 }
 
-/** The same knowledge twice: as the product keeps it, and spelled out. */
+/** A replica's state in two forms: the real record and the oracle's explicit sets. */
 interface Known {
   readonly record: Record;
   readonly seen: Seen;
-  /** Every delete that was seen: the sets they took away. */
+  /** For each delete seen, the set of writes that it removed. */
   readonly deletes: readonly Seen[];
 }
 
@@ -74,19 +75,22 @@ class World {
     this.#nextActor = replicas;
   }
 
-  /** One step of the history; the numbers choose the replica, the step, and an old message. */
+  /**
+   * Runs one step. The tuple selects the action, the replica, an earlier message or context, and
+   * the wall time.
+   */
   step([action, who, which, wallMs]: readonly [number, number, number, number]): void {
     const replica = pick(this.#replicas, who);
     const context = pick(this.#contexts, which);
     const { record, seen, deletes } = replica.known;
     switch (action) {
-      case 0: // A message of any age arrives, through the codec.
+      case 0: // Deliver an arbitrarily old message through the codec.
         if (this.#sent.length > 0) this.#receive(replica, pick(this.#sent, which), wallMs);
         break;
-      case 1: // Somebody reads, and keeps the context.
+      case 1: // A client reads and saves the context.
         this.#contexts.push({ vv: record.vv, seen });
         break;
-      case 2: // Two contexts become one.
+      case 2: // Merge two contexts.
         this.#contexts.push({
           vv: join(context.vv, record.vv),
           seen: union(context.seen, seen),
@@ -103,7 +107,7 @@ class World {
         this.#learn(replica, putCoveringAll(record, sibling), [this.#itself(sibling)], deletes);
         break;
       }
-      case 5: // A delete that has seen the context.
+      case 5: // Delete using a saved context.
         this.#learn(
           replica,
           remove(record, context.vv),
@@ -112,7 +116,7 @@ class World {
         );
         break;
       case 6: {
-        // As EXPIRE: one sibling makes room for another.
+        // Replace a single sibling, as EXPIRE does.
         const old = record.siblings[which % Math.max(1, record.siblings.length)];
         if (old === undefined) break;
         const sibling = this.#write(replica, this.#itself(old), wallMs);
@@ -120,7 +124,7 @@ class World {
         this.#learn(replica, replaced, [this.#itself(sibling)], deletes);
         break;
       }
-      default: // A new epoch: the node goes on under a new actor.
+      default: // Start a new epoch, in which the node writes under a new actor.
         replica.actor = this.#nextActor;
         this.#nextActor += 1;
     }
@@ -128,7 +132,7 @@ class World {
     this.#check(replica.known);
   }
 
-  /** Everybody hears of everything, each in another order. */
+  /** Delivers all messages to every replica, each in a different order, and checks convergence. */
   settle(): void {
     this.#replicas.forEach((replica, index) => {
       const turned = [...this.#sent.slice(index * 3), ...this.#sent.slice(0, index * 3)];
@@ -191,7 +195,7 @@ class World {
 
 function pick<T>(items: readonly T[], index: number): T {
   const item = items[index % items.length];
-  if (item === undefined) throw new Error('nothing to pick from');
+  if (item === undefined) throw new Error('cannot pick from an empty list');
   return item;
 }
 
@@ -201,8 +205,8 @@ function encoded(record: Record): Buffer {
   return bytes;
 }
 
-describe('record histories', () => {
-  it('supersede nothing falsely and leave nothing falsely concurrent, in any history', () => {
+describe('record operations over random histories', () => {
+  it('never drops a concurrent write or keeps a superseded one', () => {
     const instant = fc.nat({ max: 3000 }).map((ms) => 1_800_000_000_000 + ms);
     const step = fc.tuple(fc.nat({ max: 7 }), fc.nat(), fc.nat(), instant);
     fc.assert(
@@ -219,7 +223,7 @@ describe('record histories', () => {
     );
   });
 
-  it('converge for 500 actors on one key, in whatever order they are merged', () => {
+  it('converges for 500 actors on one key in any merge order', () => {
     const dotOf = (index: number) => ({ actor: (index * 7919) % 500, stamp: index + 1 });
     const records = Array.from({ length: 500 }, (_, index) => {
       const dot = dotOf(index);
@@ -243,7 +247,7 @@ describe('record histories', () => {
     );
   });
 
-  it('keep 100 blind writes as 100 siblings, until one that has seen them all', () => {
+  it('keeps 100 blind writes as 100 siblings until a write supersedes them all', () => {
     const clock = new StampClock(0);
     let record = emptyRecord;
     const write = (context: VersionVector) => {

@@ -23,7 +23,10 @@ function decode(bytes: Buffer): Record {
   return decodeRecord(bytes);
 }
 
-/** One actor, one sibling: `0101 01 | actor stamp | place stamp flags length bytes`. */
+/**
+ * A record with one actor and one sibling: `0101 01 | actor timestamp | index timestamp flags
+ * length bytes`.
+ */
 const plain: Record = {
   vv: [{ actor: 0x0a0b0c0d0e0f, stamp: 0x01020304050607 }],
   siblings: [
@@ -39,7 +42,7 @@ const plain: Record = {
 const plainHex = '010101' + '0a0b0c0d0e0f01020304050607' + '0001020304050607' + '0102' + '6869';
 
 describe('record codec', () => {
-  it('has the layout that is stored: it may only change with the format version', () => {
+  it('produces the exact byte layout of format version 1', () => {
     expect(encode(plain).toString('hex')).to.equal(plainHex);
     expect(encode(emptyRecord).toString('hex')).to.equal('010000');
     const full = {
@@ -50,7 +53,7 @@ describe('record codec', () => {
     expect(encode(full).toString('hex')).to.equal(plainHex.slice(0, 32) + flagged);
   });
 
-  it('gives back what it was given, at any offset', () => {
+  it('round-trips any record at any offset', () => {
     fc.assert(
       fc.property(anyRecord, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (record, before, behind) => {
         const bytes = encode(record, before, behind);
@@ -60,7 +63,7 @@ describe('record codec', () => {
     );
   });
 
-  it('writes equal states as equal bytes and others as others', () => {
+  it('encodes two records identically if and only if they are equal', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), closeRecord(), (a, b, c) => {
         const [left, right] = [merge(merge(a, b), c), merge(c, merge(b, a))];
@@ -71,14 +74,14 @@ describe('record codec', () => {
     );
   });
 
-  it('hands out values as views of what it read', () => {
+  it('returns values as views into the input buffer', () => {
     const bytes = encode(plain);
     const value = decode(bytes).siblings[0]?.bytes;
     bytes.fill('!', bytes.length - 2);
     expect(value?.toString()).to.equal('!!');
   });
 
-  it('peeks at the sibling that wins without decoding', () => {
+  it('finds the winning sibling without decoding the record', () => {
     const view = newWinnerView();
     fc.assert(
       fc.property(fc.oneof(anyRecord, closeRecord()), fc.nat({ max: 9 }), (record, before) => {
@@ -99,14 +102,14 @@ describe('record codec', () => {
     );
   });
 
-  it('refuses a format that it does not know, by number', () => {
+  it('rejects an unknown record format and reports its number', () => {
     const bytes = Buffer.from(`02${plainHex.slice(2)}`, 'hex');
     const text = 'record format 2 is not known to this version';
     expect(() => decode(bytes)).to.throw(CodecError, text);
     expect(() => peekWinner(bytes, 0, newWinnerView())).to.throw(CodecError, text);
   });
 
-  it('refuses what is not canonical, though it could be read', () => {
+  it('rejects parseable but non-canonical encodings', () => {
     const vvOf = (...actors: string[]) =>
       actors.map((a) => `00000000000${a}00000000000005`).join('');
     const sibling = (place: string, stamp: string) => `${place}0000000000000${stamp}0100`;
@@ -133,7 +136,7 @@ describe('record codec', () => {
     }
   });
 
-  it('refuses every record that is cut short', () => {
+  it('rejects any truncated record', () => {
     fc.assert(
       fc.property(anyRecord, fc.nat(), (record, cut) => {
         const bytes = encode(record);
@@ -142,7 +145,7 @@ describe('record codec', () => {
     );
   });
 
-  it('reads any bytes as a canonical record or refuses them', () => {
+  it('either decodes arbitrary bytes as a canonical record or throws a CodecError', () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
     const mutated = fc
       .tuple(anyRecord, fc.array(change, { minLength: 1, maxLength: 4 }))
@@ -167,7 +170,7 @@ describe('record codec', () => {
     );
   });
 
-  it('believes no announced count or length', () => {
+  it('rejects declared counts and lengths that exceed the input', () => {
     for (const hex of ['01ffffffff0f00', '0100ffffffff0f', '01ffffffff7fffffffff7f']) {
       expect(() => decode(Buffer.from(hex, 'hex'))).to.throw(CodecError, 'too early');
     }
@@ -175,7 +178,7 @@ describe('record codec', () => {
     expect(() => decode(Buffer.from(long, 'hex'))).to.throw(CodecError, 'too early');
   });
 
-  it('has a state of what was seen and which siblings there are, not of their values', () => {
+  it('derives the causal state from the version vector and sibling dots, ignoring values', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (a, b) => {
         const same = merge(a, b) === a && merge(b, a) === b;

@@ -17,13 +17,16 @@ import { common, covered, join } from '../../../lib/model/causal/version-vector.
 import { closeRecord, closeVector, siblingOf } from './arbitraries.ts';
 
 const record = closeRecord();
-/** A write that is new to any record of these specs. */
+/** Generates a write that is newer than any generated record. */
 const fresh = fc.nat({ max: 4 }).map((actor) => siblingOf({ actor, stamp: 9 }));
 
 const dotsOf = (siblings: readonly Sibling[]) =>
   siblings.map(({ dot }) => `${dot.actor}/${dot.stamp}`);
 
-/** Unseen, live, superseded: a merge takes the furthest for each dot. */
+/**
+ * Returns 0 if the dot is unseen, 1 if live and 2 if superseded. A merge takes the maximum for each
+ * dot.
+ */
 function stateOf({ vv, siblings }: Record, dot: { actor: number; stamp: number }): number {
   if (!covered(vv, dot)) return 0;
   return dotsOf(siblings).includes(`${dot.actor}/${dot.stamp}`) ? 1 : 2;
@@ -31,7 +34,7 @@ function stateOf({ vv, siblings }: Record, dot: { actor: number; stamp: number }
 
 describe('record', () => {
   for (const variants of [1, 3]) {
-    const kind = variants === 1 ? 'records' : 'records that carry different values under one dot';
+    const kind = variants === 1 ? 'records' : 'records with different values for the same dot';
     it(`merges ${kind} commutatively, associatively and idempotently`, () => {
       const any = closeRecord(variants);
       fc.assert(
@@ -45,7 +48,7 @@ describe('record', () => {
     });
   }
 
-  it('takes each dot as far as one of the two records has it', () => {
+  it('merges each dot to the later of its two states (unseen, live, superseded)', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const merged = merge(a, b);
@@ -59,7 +62,7 @@ describe('record', () => {
     );
   });
 
-  it('answers its first argument itself when the second has nothing new', () => {
+  it('returns the first record itself when a merge adds nothing', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const merged = merge(a, b);
@@ -70,7 +73,7 @@ describe('record', () => {
     );
   });
 
-  it('keeps its invariant through every operation', () => {
+  it('preserves the record invariant across puts and removes', () => {
     fc.assert(
       fc.property(record, closeVector, fresh, (start, context, sibling) => {
         expect(faultOf(put(start, context, sibling))).to.equal(undefined);
@@ -80,7 +83,7 @@ describe('record', () => {
     );
   });
 
-  it('drops what a put has seen and keeps the rest beside the new value', () => {
+  it('drops siblings covered by the context of a put and keeps concurrent ones', () => {
     fc.assert(
       fc.property(record, closeVector, fresh, (start, context, sibling) => {
         const after = put(start, context, sibling);
@@ -91,7 +94,7 @@ describe('record', () => {
     );
   });
 
-  it('puts over everything as it puts with its own vector as context', () => {
+  it('treats putCoveringAll as a put with the current version vector as context', () => {
     fc.assert(
       fc.property(record, fresh, (start, sibling) => {
         expect(putCoveringAll(start, sibling)).to.deep.equal(put(start, start.vv, sibling));
@@ -100,7 +103,7 @@ describe('record', () => {
     );
   });
 
-  it('removes exactly what a delete has seen, and remembers it', () => {
+  it('removes exactly the siblings that a delete covers and does not resurrect them on merge', () => {
     fc.assert(
       fc.property(record, closeVector, (start, context) => {
         const after = remove(start, context);
@@ -113,7 +116,7 @@ describe('record', () => {
     );
   });
 
-  it('replaces one sibling, and a replica with other writes of that actor keeps those', () => {
+  it('replaces one sibling without superseding other writes by the same actor', () => {
     const [old, earlier, other] = [
       siblingOf({ actor: 1, stamp: 5 }),
       siblingOf({ actor: 1, stamp: 3 }),
@@ -128,13 +131,13 @@ describe('record', () => {
     expect(dotsOf(merge(ahead, after).siblings)).to.deep.equal(['1/3', '1/7', '2/4', '3/9']);
   });
 
-  it('refuses to replace a sibling that it does not hold', () => {
+  it('throws when replacing a sibling that is not in the record', () => {
     const start = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const renewed = siblingOf({ actor: 3, stamp: 9 });
     expect(() => replace(start, { actor: 1, stamp: 4 }, renewed)).to.throw('is in the record');
   });
 
-  it('refuses a write whose dot it, or the context, has seen already', () => {
+  it('rejects a write whose dot is already covered by the record or the context', () => {
     const start = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const context = [{ actor: 1, stamp: 8 }];
     for (const stamp of [4, 5]) {
@@ -146,7 +149,7 @@ describe('record', () => {
     expect(() => put(start, context, siblingOf({ actor: 1, stamp: 8 }))).to.throw('above all');
   });
 
-  it('names the fault of a record that breaks the invariant', () => {
+  it('describes the violation when a record breaks the invariant', () => {
     const [one, two] = [
       { actor: 1, stamp: 5 },
       { actor: 2, stamp: 5 },
@@ -166,7 +169,7 @@ describe('record', () => {
     for (const [broken, text] of faults) expect(faultOf(broken)).to.contain(text);
   });
 
-  it('merges as before once all sides have forgotten what is in the past of each', () => {
+  it('merges to the same siblings after pruning entries that are superseded on both sides', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const past = common(pastOf(a), pastOf(b));
@@ -174,7 +177,7 @@ describe('record', () => {
         expect(faultOf(forgotten)).to.equal(undefined);
         expect(forgotten.siblings).to.deep.equal(merge(a, b).siblings);
         expect(merge(withoutPast(a, past), withoutPast(b, past))).to.deep.equal(forgotten);
-        // One of them has not got to it yet: the actors come back, and nothing else does.
+        // If one replica has not pruned yet, the vector entries reappear but no values do.
         const late = merge(withoutPast(a, past), b);
         expect(late.siblings).to.deep.equal(forgotten.siblings);
         expect(withoutPast(late, past)).to.deep.equal(forgotten);

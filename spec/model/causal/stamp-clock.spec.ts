@@ -4,8 +4,8 @@ import { StampClock, stampOf, wallMsOf } from '../../../lib/model/causal/stamp-c
 
 const wallMs = Date.UTC(2026, 5, 1);
 
-describe('stamp clock', () => {
-  it('counts 4096 stamps to a millisecond since 2020', () => {
+describe('hybrid logical clock', () => {
+  it('counts 4096 timestamps per millisecond since 2020', () => {
     expect(stampOf(Date.UTC(2020, 0, 1))).to.equal(0);
     expect(stampOf(Date.UTC(2020, 0, 1) + 3)).to.equal(3 * 4096);
     expect(stampOf(0)).to.equal(0);
@@ -13,7 +13,7 @@ describe('stamp clock', () => {
     expect(Number.isSafeInteger(stampOf(Date.UTC(2089, 0, 1)))).to.equal(true);
   });
 
-  it('strictly increases, however the wall clock steps and whatever it observes', () => {
+  it('strictly increases despite wall clock jumps and remote timestamps', () => {
     const offsetMs = fc.integer({ min: -3_600_000, max: 3_600_000 });
     const event = fc.tuple(fc.constantFrom('tick', 'observe', 'lift'), offsetMs, offsetMs);
     fc.assert(
@@ -34,7 +34,7 @@ describe('stamp clock', () => {
     );
   });
 
-  it('carries a burst into the following milliseconds and falls back in step', () => {
+  it('carries a burst of ticks into later milliseconds, then follows the wall clock again', () => {
     const clock = new StampClock(0);
     for (let count = 0; count < 10_000; count += 1) clock.tick(wallMs);
     expect(clock.last).to.equal(stampOf(wallMs) + 9_999);
@@ -42,18 +42,18 @@ describe('stamp clock', () => {
     expect(clock.tick(wallMs + 3)).to.equal(stampOf(wallMs + 3));
   });
 
-  it('counts on from its last stamp when the wall clock steps back', () => {
+  it('continues from the last timestamp when the wall clock steps back', () => {
     const clock = new StampClock(0);
     const before = clock.tick(wallMs);
     expect(clock.tick(wallMs - 86_400_000)).to.equal(before + 1);
   });
 
-  it('starts above the ceiling', () => {
+  it('issues its first timestamp above the initial value', () => {
     const ceiling = stampOf(wallMs + 10_000);
     expect(new StampClock(ceiling).tick(wallMs)).to.equal(ceiling + 1);
   });
 
-  it('is lifted by a foreign stamp up to one second ahead and by none beyond', () => {
+  it('advances to a remote timestamp only if it is at most one second ahead', () => {
     const clock = new StampClock(0);
     clock.tick(wallMs);
     expect(clock.observe(stampOf(wallMs + 1000), wallMs)).to.equal(true);
@@ -65,14 +65,14 @@ describe('stamp clock', () => {
     expect(clock.last).to.equal(stampOf(wallMs + 1000) + 1);
   });
 
-  it('is lifted by a flush without a limit, and never lowered', () => {
+  it('advances to a flush timestamp without a skew limit and never moves back', () => {
     const clock = new StampClock(0);
     clock.lift(stampOf(wallMs + 60_000));
     clock.lift(5);
     expect(clock.tick(wallMs)).to.equal(stampOf(wallMs + 60_000) + 1);
   });
 
-  it('stops rather than give out a stamp that is no safe integer', () => {
+  it('throws instead of issuing a timestamp that is not a safe integer', () => {
     const clock = new StampClock(Number.MAX_SAFE_INTEGER);
     expect(() => clock.tick(wallMs)).to.throw('run out of stamps');
     expect(() => clock.lift(2 ** 53)).to.throw('safe integer');

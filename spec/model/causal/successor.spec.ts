@@ -13,15 +13,15 @@ function encode(record: Record, room = 0): Buffer {
   return bytes;
 }
 
-/** What a plain write by a node that has seen `seen` makes of it. */
+/** Returns the record produced by a plain write that supersedes `seen`. */
 function writtenOver(seen: Record, actor: number, expireAtMs = 0): Record {
   const stamp = Math.max(0, ...seen.vv.map((dot) => dot.stamp)) + 1;
   const bytes = Buffer.from('value');
   return put(seen, seen.vv, plainSibling({ actor, stamp }, bytes, expireAtMs));
 }
 
-describe('a successor known by its bytes', () => {
-  it('is every plain write whose writer has seen what is held', () => {
+describe('overwrite fast path', () => {
+  it('accepts every plain write that supersedes the stored record', () => {
     fc.assert(
       fc.property(closeRecord(), fc.nat(4), fc.nat(9), fc.nat(1), (held, actor, room, expiry) => {
         const next = writtenOver(held, actor, expiry * u48Max);
@@ -34,14 +34,14 @@ describe('a successor known by its bytes', () => {
     );
   });
 
-  it('is not looked for where the siblings held are too many for one byte', () => {
+  it('falls back to decoding when the stored sibling count needs more than one byte', () => {
     const dots = Array.from({ length: 200 }, (_, at) => ({ actor: 1, stamp: at + 1 }));
     const siblings = dots.map((dot) => siblingOf(dot));
     const held: Record = { vv: [{ actor: 1, stamp: 200 }], siblings };
     expect(successorStamp(encode(writtenOver(held, 1)), encode(held), 0)).to.equal(0);
   });
 
-  it('supersedes what is held, whatever the bytes, and is sound', () => {
+  it('accepts randomly mutated input only if it is valid and supersedes the stored record', () => {
     let found = 0;
     const change = fc.tuple(fc.nat(), fc.oneof(fc.nat(3), fc.nat(255)));
     const changes = fc.array(change, { maxLength: 2 });

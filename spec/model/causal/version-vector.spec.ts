@@ -13,7 +13,7 @@ import {
 } from '../../../lib/model/causal/version-vector.ts';
 import { anyDot, anyVector, closeVector } from './arbitraries.ts';
 
-/** What a vector says, spelled out: every dot of a small world that it covers. */
+/** Expands a small version vector into the set of all dots that it covers. */
 function history(vv: VersionVector): Set<string> {
   const dots = new Set<string>();
   for (const { actor, stamp } of vv) {
@@ -25,7 +25,7 @@ function history(vv: VersionVector): Set<string> {
 const isIn = (a: Set<string>, b: Set<string>) => [...a].every((dot) => b.has(dot));
 
 describe('version vector', () => {
-  it('joins to the union of what both have seen', () => {
+  it('joins two vectors into the union of their histories', () => {
     fc.assert(
       fc.property(closeVector, closeVector, (a, b) => {
         const union = new Set([...history(a), ...history(b)]);
@@ -44,7 +44,7 @@ describe('version vector', () => {
     );
   });
 
-  it('builds nothing where one side has seen all of the other', () => {
+  it('returns the dominating vector from a join without allocating', () => {
     fc.assert(
       fc.property(closeVector, closeVector, (a, b) => {
         const both = join(a, b);
@@ -54,7 +54,7 @@ describe('version vector', () => {
     );
   });
 
-  it('compares as the histories do', () => {
+  it('orders vectors by inclusion of their causal histories', () => {
     fc.assert(
       fc.property(closeVector, closeVector, (a, b) => {
         const [inB, inA] = [isIn(history(a), history(b)), isIn(history(b), history(a))];
@@ -73,7 +73,7 @@ describe('version vector', () => {
     );
   });
 
-  it('never trusts the order of dots from outside', () => {
+  it('builds the same sorted vector from dots in any order', () => {
     fc.assert(
       fc.property(fc.array(anyDot, { maxLength: 10 }), fc.nat(), (dots, at) => {
         const vv = makeVersionVector(dots);
@@ -88,7 +88,7 @@ describe('version vector', () => {
     );
   });
 
-  it('refuses dots that are none', () => {
+  it('rejects dots with an invalid actor or timestamp', () => {
     const bad: Dot[] = [
       { actor: -1, stamp: 1 },
       { actor: 2 ** 48, stamp: 1 },
@@ -100,7 +100,7 @@ describe('version vector', () => {
     for (const dot of bad) expect(() => makeVersionVector([dot])).to.throw('48-bit actor');
   });
 
-  it('includes a write that is new to its actor, and no other', () => {
+  it('adds a dot only if it is newer than the entry for its actor', () => {
     const vv = makeVersionVector([
       { actor: 1, stamp: 5 },
       { actor: 3, stamp: 5 },
@@ -112,7 +112,7 @@ describe('version vector', () => {
     expect(() => including(vv, { actor: 3, stamp: 5 })).to.throw('above all');
   });
 
-  it('describes itself by actor and wall clock', () => {
+  it('formats each entry as an actor ID and a wall clock time', () => {
     const wallMs = Date.UTC(2026, 0, 1);
     const vv = [{ actor: 0xbeef, stamp: stampOf(wallMs) + 4095 }];
     expect(describeVersions(vv)).to.deep.equal([['00000000beef', wallMs]]);

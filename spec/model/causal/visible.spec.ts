@@ -17,7 +17,7 @@ import { anyRecord } from './arbitraries.ts';
 
 const nowMs = 1_800_000_000_000;
 
-/** A record whose siblings differ as given; every actor has one. */
+/** Builds a record with one sibling per actor, applying the given overrides. */
 function recordOf(...siblings: readonly Partial<Sibling>[]): Record {
   const whole = siblings.map((given, actor) => ({
     dot: { actor, stamp: 10 },
@@ -32,8 +32,8 @@ function recordOf(...siblings: readonly Partial<Sibling>[]): Record {
 
 const text = (sibling: Sibling | undefined) => sibling?.bytes.toString();
 
-describe('visible value', () => {
-  it('is the highest by order, then stamp, then actor', () => {
+describe('sibling visibility', () => {
+  it('picks the winning sibling by order, then timestamp, then actor', () => {
     const late = { dot: { actor: 1, stamp: 99 } };
     expect(text(visible(recordOf({ order: 11 }, late), nowMs))).to.equal('0');
     expect(text(visible(recordOf({}, late, {}), nowMs))).to.equal('1');
@@ -41,7 +41,7 @@ describe('visible value', () => {
     expect(visible(emptyRecord, nowMs)).to.equal(undefined);
   });
 
-  it('is nothing where a tombstone or an expired value wins', () => {
+  it('reads a key as missing when a tombstone or an expired value wins', () => {
     expect(visible(recordOf({}, { order: 11, kind: siblingKind.tombstone }), nowMs)).to.equal(
       undefined,
     );
@@ -50,13 +50,13 @@ describe('visible value', () => {
     expect(text(visible(recordOf({}, { order: 9, expireAtMs: 1 }), nowMs))).to.equal('0');
   });
 
-  it('expires at its instant and never at 0', () => {
+  it('expires a value exactly at its expiry time and treats 0 as no expiry', () => {
     expect(isExpired(0, nowMs)).to.equal(false);
     expect(isExpired(nowMs + 1, nowMs)).to.equal(false);
     expect(isExpired(nowMs, nowMs)).to.equal(true);
   });
 
-  it('lists live values newest first, the visible one in front if it is live', () => {
+  it('lists live siblings newest first, starting with the winner if it is live', () => {
     fc.assert(
       fc.property(anyRecord, (record) => {
         const live = liveSiblings(record, nowMs);
@@ -72,7 +72,7 @@ describe('visible value', () => {
     );
   });
 
-  it('loses what a flush has reached, by order, and keeps the vector', () => {
+  it('drops siblings ordered at or before a flush and keeps the version vector', () => {
     const record = recordOf({ order: 5 }, { order: 6 }, { order: 7 });
     const after = withoutFlushed(record, 6);
     expect(after.vv).to.equal(record.vv);

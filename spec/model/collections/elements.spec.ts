@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 
-/** Runs of names that are set or deleted, with values of lengths that differ. */
+/** Generates batches that set or delete ranges of names, with values of varying length. */
 const steps = fc.array(
   fc.record({
     kind: fc.constantFrom<'set' | 'delete'>('set', 'set', 'delete'),
@@ -13,8 +13,8 @@ const steps = fc.array(
   { minLength: 1, maxLength: 20 },
 );
 
-describe('the elements of a key', () => {
-  it('are found whether their names are longer than a Map hashes, as they come and go', () => {
+describe('in-memory collection elements', () => {
+  it('sets and deletes elements whose names are too long for a Map to hash', () => {
     const elements = new Elements(1);
     const names = Array.from({ length: 100 }, (_, at) => `${at}`.padStart(17_000, 'x'));
     for (const [at, name] of names.entries()) elements.set(name, `${at}`);
@@ -23,11 +23,11 @@ describe('the elements of a key', () => {
   });
 
   for (const [what, mapMax] of [
-    ['as objects', 10_000],
-    ['in slabs', 0],
-    ['as objects and in slabs by turns', 100],
+    ['in a map store', 10_000],
+    ['in a slab store', 0],
+    ['when switching between map and slab stores', 100],
   ] as const) {
-    it(`are listed as before when what was taken is put back, ${what}`, () => {
+    it(`restores iteration order when removed elements are put back, ${what}`, () => {
       fc.assert(
         fc.property(fc.uniqueArray(fc.nat(49)), (places) => {
           const elements = new Elements(1, mapMax);
@@ -41,7 +41,7 @@ describe('the elements of a key', () => {
       );
     });
 
-    it(`are a Map from names to values, ${what}`, () => {
+    it(`behaves like a Map from names to values, ${what}`, () => {
       fc.assert(
         fc.property(steps, (changes) => {
           const elements = new Elements(1, mapMax);
@@ -50,7 +50,7 @@ describe('the elements of a key', () => {
             for (let at = from; at < from + count; at += length > 100 ? 50 : 1) {
               const name = `\xff${at}`;
               const value = String.fromCharCode(round + 200).repeat(length);
-              // Each kind of change comes behind a look, and without one.
+              // Exercise each kind of update both with and without a preceding lookup.
               if (at % 3 === 0) expect(elements.has(name)).to.equal(map.has(name));
               const isNew = kind === 'set' && at % 2 === 0 && !map.has(name);
               if (isNew) elements.add(name, value);
@@ -75,7 +75,7 @@ describe('the elements of a key', () => {
     });
   }
 
-  it('show a change of the one that was added or read last', () => {
+  it('does not return a stale cached value after updating the last accessed element', () => {
     const elements = new Elements(1, 0);
     elements.add('a', 'first');
     for (const value of ['other', 'a longer one']) {
@@ -86,10 +86,10 @@ describe('the elements of a key', () => {
   });
 
   for (const [what, mapMax] of [
-    ['as objects', 10_000],
-    ['in slabs', 0],
+    ['in a map store', 10_000],
+    ['in a slab store', 0],
   ] as const) {
-    it(`that are there throughout are paged through once, ${what}`, () => {
+    it(`scans each existing element exactly once despite concurrent changes, ${what}`, () => {
       fc.assert(
         fc.property(
           fc.integer({ min: 1, max: 2000 }),
@@ -115,7 +115,7 @@ describe('the elements of a key', () => {
     });
   }
 
-  it('are drawn at random at the same cost, however many were there before', () => {
+  it('needs few random draws to sample after most elements were deleted', () => {
     const elements = new Elements(1, 100);
     for (let n = 0; n < 10_000; n += 1) elements.add(String(n), '');
     for (let n = 0; n < 9990; n += 1) elements.delete(String(n));
@@ -128,7 +128,7 @@ describe('the elements of a key', () => {
     expect(draws).to.be.below(50);
   });
 
-  it('give memory back when few are left of very many, and keep their order', () => {
+  it('releases memory and preserves sort order when a large collection shrinks', () => {
     const elements = new Elements(1, 100);
     for (let n = 0; n < 50_000; n += 1) elements.add(String(n).padStart(5, '0'), '');
     elements.ranked('name');
@@ -139,7 +139,7 @@ describe('the elements of a key', () => {
     expect([elements.size, first?.name]).to.deep.equal([500, '49500']);
   });
 
-  it('give memory back when others take their places, whatever stays for ever', () => {
+  it('keeps memory bounded under churn when a few elements are never deleted', () => {
     const elements = new Elements(1, 100);
     const value = 'x'.repeat(100);
     for (let n = 0; n < 60_000; n += 1) {

@@ -9,7 +9,7 @@ import {
 const stepBytes = 13;
 const nowMs = 1_800_000_000_000;
 
-/** Where an item is added: at an end, or behind the item of this index. */
+/** Where to add an item: at either end, or after the item with this index. */
 type Place = 'left' | 'right' | number;
 
 const mark = fc.integer({ min: 0, max: 2 ** 48 - 1 });
@@ -35,8 +35,8 @@ function longest(list: readonly string[]): number {
   return Math.max(...list.map(({ length }) => length));
 }
 
-describe('the positions of a list', () => {
-  it('sort as the items do, wherever they were added and whatever the clock says', () => {
+describe('list positions', () => {
+  it('sorts positions in list order for any insertion points and clock readings', () => {
     const step = fc.record({ place, atMs: fc.integer({ min: 0, max: 4_000_000_000_000 }), mark });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
@@ -49,7 +49,7 @@ describe('the positions of a list', () => {
     );
   });
 
-  it('leave room between items that two nodes have put into the same place', () => {
+  it('allows inserts between items that different nodes inserted at the same point', () => {
     fc.assert(
       fc.property(fc.uniqueArray(mark, { minLength: 3, maxLength: 20 }), (marks) => {
         const left = positionAfter(undefined, nowMs, 0);
@@ -65,14 +65,14 @@ describe('the positions of a list', () => {
     );
   });
 
-  it('lie in the order of time if two nodes have pushed to the same end', () => {
+  it('orders items by time when two nodes push to the same end', () => {
     const [one, other] = [positionAfter(undefined, nowMs, 1), positionAfter(undefined, nowMs, 2)];
     const later = positionAfter(one, nowMs + 2, 1);
     const meanwhile = positionAfter(other, nowMs + 1, 2);
     expect([later, one, meanwhile, other].sort()).to.deep.equal([one, other, meanwhile, later]);
   });
 
-  it('are one step long in a queue, for ever', () => {
+  it('keeps positions one segment long when items are only pushed at the ends', () => {
     let left: string | undefined;
     let right: string | undefined;
     for (let pushed = 0; pushed < 10_000; pushed += 1) {
@@ -84,9 +84,9 @@ describe('the positions of a list', () => {
 
   for (const [title, at] of [
     ['before the same item', (size: number) => size - 2],
-    ['behind the same item', () => 0],
+    ['after the same item', () => 0],
   ] as const) {
-    it(`take two steps at most where item after item is inserted ${title}`, () => {
+    it(`uses at most two segments when items are repeatedly inserted ${title}`, () => {
       const first = positionAfter(undefined, nowMs, 0);
       let list = [first, positionAfter(first, nowMs, 0)];
       for (let unique = 1; unique < 2000; unique += 1) {
@@ -97,7 +97,7 @@ describe('the positions of a list', () => {
     });
   }
 
-  it('grow slowly where each item is inserted between the last two', () => {
+  it('grows positions slowly when each item is inserted between the previous two', () => {
     const first = positionAfter(undefined, nowMs, 0);
     let [left, right] = [first, positionAfter(first, nowMs, 0)];
     for (let unique = 1; unique <= 1000; unique += 1) {

@@ -8,7 +8,9 @@ const orders: { readonly [order in Order]: (a: Element, b: Element) => boolean }
   value: (a, b) => a.value < b.value || (a.value === b.value && a.name < b.name),
 };
 
-/** Elements by their numbers: `many` come or go one after another, so that runs fill and empty. */
+/**
+ * Generates batches that add or delete `many` numbered elements, so that runs fill up and empty.
+ */
 const steps = fc.array(
   fc.record({
     kind: fc.constantFrom<'set' | 'delete'>('set', 'set', 'delete'),
@@ -20,12 +22,12 @@ const steps = fc.array(
   { minLength: 1, maxLength: 12 },
 );
 
-/** Few enough that some are in slabs. */
+/** The lower threshold makes some collections use slabs. */
 const mapMax = fc.constantFrom(100, 10_000);
 
-describe('ranked elements', () => {
+describe('rank index', () => {
   for (const order of Object.keys(orders) as Order[]) {
-    it(`are a sorted array, by ${order}`, () => {
+    it(`behaves like an array sorted by ${order}`, () => {
       fc.assert(
         fc.property(steps, fc.nat(4000), fc.nat(4000), mapMax, (changes, a, b, most) => {
           const elements = new Elements(1, most);
@@ -35,7 +37,7 @@ describe('ranked elements', () => {
               if (kind === 'set') elements.set(name, value === '' ? name.slice(-2) : value);
               else elements.delete(name);
             }
-            // Asked between the changes too, so that what is kept for ranks has to follow them.
+            // Query between batches too, so that the index has to be maintained incrementally.
             elements.ranked(order).at(1);
           }
           const ranked = elements.ranked(order);

@@ -5,11 +5,11 @@ import { SeededRandom } from '../../sim/seeded-random.ts';
 
 const names = (elements: Iterable<{ name: string }>): string[] => [...elements].map((e) => e.name);
 
-/** Few enough that some are in slabs. */
+/** The lower threshold makes some collections use slabs. */
 const mapMax = fc.constantFrom(10, 1000);
 
-describe('elements drawn at random', () => {
-  it('are different ones of those that are there, or all', () => {
+describe('random sampling of elements', () => {
+  it('returns distinct live elements, up to the size of the collection', () => {
     const step = fc.record({
       kind: fc.constantFrom('set', 'set', 'delete', 'sample'),
       from: fc.nat(60),
@@ -34,7 +34,7 @@ describe('elements drawn at random', () => {
   });
 
   for (const most of [1000, 5]) {
-    it(`are equally likely, whatever has come and gone, with ${most} objects at most`, () => {
+    it(`samples uniformly after inserts and deletes, with a slab threshold of ${most}`, () => {
       const random = new SeededRandom(7);
       const below = (limit: number): number => random.below(limit);
       const rounds = 10_000;
@@ -42,7 +42,7 @@ describe('elements drawn at random', () => {
       const elements = new Elements(1, most);
       for (let n = 0; n < 20; n += 1) elements.set(`old ${n}`, '');
       for (let round = 0; round < rounds; round += 1) {
-        // Ten are there in each round, which came and went at other times.
+        // Every round has the same ten elements, but their insertion history varies.
         if (round % 100 === 0) {
           for (const name of names(elements)) elements.delete(name);
           for (let n = 0; n < 15; n += 1) elements.set(String((n + round) % 15), '');

@@ -4,8 +4,8 @@ import { scoreOfValue, valueOfScore } from '../../../lib/model/collections/score
 
 const score = fc.double({ noNaN: true });
 
-describe('scores as values', () => {
-  it('have the order of the scores', () => {
+describe('sorted set score encoding', () => {
+  it('sorts encoded scores in numeric order', () => {
     fc.assert(
       fc.property(score, score, (a, b) => {
         expect(valueOfScore(a) < valueOfScore(b)).to.equal(a < b);
@@ -14,7 +14,7 @@ describe('scores as values', () => {
     );
   });
 
-  it('are read back as they were, -0 as 0', () => {
+  it('round-trips scores and normalizes -0 to 0', () => {
     fc.assert(
       fc.property(score, (value) => {
         expect(Object.is(scoreOfValue(valueOfScore(value)), value + 0)).to.equal(true);
@@ -22,7 +22,7 @@ describe('scores as values', () => {
     );
   });
 
-  it('keep their bytes, which are stored', () => {
+  it('produces the exact bytes of the storage format', () => {
     const stored = [-Infinity, -1, 0, 1, 1.5, Infinity].map((value) =>
       Buffer.from(valueOfScore(value), 'latin1').toString('hex'),
     );

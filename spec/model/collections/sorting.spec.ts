@@ -8,10 +8,10 @@ import {
 import { sorted } from '../../../lib/model/collections/sorting.ts';
 
 const count = 50_000;
-/** A step looks at a thousand elements, or merges some thousands. */
+/** One step sorts about a thousand elements or merges a few thousand. */
 const comparisonsMax = 20_000;
 
-/** The order of names; `compared` is called for each comparison. */
+/** Orders elements by name and calls `onCompare` for each comparison. */
 function byName(compared: () => void): Ordering<Element> {
   return {
     prefixOf: prefixes.name,
@@ -26,10 +26,10 @@ function byName(compared: () => void): Ordering<Element> {
   };
 }
 
-describe('sorting', () => {
+describe('incremental sort', () => {
   for (const beginning of ['', 'all begin like this: ']) {
-    const title = beginning === '' ? 'differ at once' : 'begin alike';
-    it(`takes short steps where names ${title}`, () => {
+    const title = beginning === '' ? 'differ in their first bytes' : 'share a long prefix';
+    it(`bounds the comparisons per step when names ${title}`, () => {
       const names = Array.from({ length: count }, (_, at) => {
         return beginning + String((at * 7919) % count).padStart(6, '0');
       });

@@ -1,8 +1,8 @@
-/** Small rings of every shape. */
+/** fast-check generators for small ring configurations. */
 import fc from 'fast-check';
 import type { Candidate } from '../../../lib/model/ring/claim.ts';
 
-/** 40 hex digits, in no particular order. */
+/** Returns a 40-digit hex node ID whose sort order is unrelated to `index`. */
 export function memberId(index: number): string {
   const head = (Math.imul(index + 1, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0');
   return head + index.toString(16).padStart(32, '0');
@@ -25,7 +25,7 @@ export function wanted(weights: fc.Arbitrary<number>): fc.Arbitrary<Wanted> {
   });
 }
 
-/** So many members alike. */
+/** Returns `count` candidates with the same weight and zone. */
 export function alike(count: number): readonly Candidate[] {
   return Array.from({ length: count }, (_, index) => ({
     id: memberId(index),

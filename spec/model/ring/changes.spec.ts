@@ -1,4 +1,7 @@
-/** A changed layout: as fair as a first one, and reached with as few moves as that takes. */
+/**
+ * Checks that layout changes stay as balanced as an initial layout and move as few partitions as
+ * possible.
+ */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { type Change, nextLayout, planOf } from '../../../lib/model/ring/changes.ts';
@@ -43,7 +46,7 @@ const small: Shape = { members: 12, zones: 4, weight: 8, partitions: [16, 32, 64
 const large: Shape = { members: 30, zones: 6, weight: 8, partitions: [256, 512, 1024] };
 const kinds = ['join', 'join', 'leave', 'remove', 'replace', 'weight'] as const;
 
-/** Rings, and what happens to them, one batch of changes after another. */
+/** Generates a ring and a sequence of batches of membership changes. */
 function histories(shape: Shape): fc.Arbitrary<History> {
   return fc.integer({ min: 1, max: shape.zones }).chain((zones) => {
     const weight = fc.integer({ min: 1, max: shape.weight });
@@ -94,7 +97,7 @@ function expectSound(next: Layout): void {
   expectFair(next);
 }
 
-/** What weights and zones alone demand, whatever the rows: no table can move fewer. */
+/** Returns a lower bound on moves: the total increase in the members' partition counts. */
 function simpleBound(previous: Layout, next: Layout): number {
   const before = rowsOf(previous).map((row) => row.map((owner) => previous.members[owner] ?? ''));
   const had = (id: string): number => before.filter((row) => row.includes(id)).length;
@@ -102,7 +105,10 @@ function simpleBound(previous: Layout, next: Layout): number {
   return next.members.reduce((all, id, at) => all + Math.max(0, (owned[at] ?? 0) - had(id)), 0);
 }
 
-/** By trying all tables with the same loads that keep the rule of zones. */
+/**
+ * Finds the minimum number of moves by brute force over all layouts with the same loads that
+ * respect the zone limit.
+ */
 function fewestMoves(previous: Layout, next: Layout): number {
   const before = rowsOf(previous).map((row) => row.map((owner) => previous.members[owner] ?? ''));
   const zoneMax = zoneMaxOf(next);
@@ -136,12 +142,12 @@ function subsets(count: number, size: number): readonly (readonly number[])[] {
   return [...subsets(last, size), ...subsets(last, size - 1).map((rest) => [...rest, last])];
 }
 
-describe('a changed layout', () => {
+describe('layout changes', () => {
   for (const [name, shape, numRuns] of [
     ['small', small, 1000],
     ['large', large, 40],
   ] as const) {
-    it(`is legal, spread over zones and fair, after any changes of ${name} rings`, () => {
+    it(`keeps ${name} rings valid, balanced and spread over zones after any changes`, () => {
       fc.assert(
         fc.property(histories(shape), (history) => {
           for (const { previous, next } of stagesOf(history)) {
@@ -155,7 +161,7 @@ describe('a changed layout', () => {
     });
   }
 
-  it('lists its members, and for ever those that were removed or replaced', () => {
+  it('updates the member list and permanently records removed and replaced nodes', () => {
     fc.assert(
       fc.property(histories(small), (history) => {
         const removed = new Set<string>();
@@ -177,7 +183,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('is the same whenever it is computed', () => {
+  it('computes the same layout from the same changes', () => {
     fc.assert(
       fc.property(histories(small), (history) => {
         const encoded = (): readonly string[] =>
@@ -187,7 +193,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('moves as little as any table with these loads', () => {
+  it('moves the minimum number of partitions for the target loads', () => {
     fc.assert(
       fc.property(histories(small), (history) => {
         for (const { previous, next } of stagesOf(history)) {
@@ -200,7 +206,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('moves only what the newcomer is given among members alike', () => {
+  it('moves partitions only to the joining node when all members are identical', () => {
     fc.assert(
       fc.property(histories({ ...small, zones: 1, weight: 1 }), ({ batches, ...history }) => {
         const joins = batches.flat().map((step): readonly Step[] => [{ ...step, kind: 'join' }]);
@@ -212,7 +218,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('knows the fewest moves, as trying all tables finds them', () => {
+  it('reports a lower bound on moves that matches a brute-force search', () => {
     const tiny: Shape = { members: 4, zones: 3, weight: 3, partitions: [1, 2, 4] };
     fc.assert(
       fc.property(histories(tiny), (history) => {
@@ -225,7 +231,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('makes members of equal weight first equally often, as far as who owns what allows', () => {
+  it('spreads preferred coordinators evenly over equal-weight members as far as ownership allows', () => {
     fc.assert(
       fc.property(histories({ ...small, weight: 1 }), (history) => {
         for (const { next } of stagesOf(history)) expectFirstsLevel(next);
@@ -234,7 +240,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('makes members first by weight, within one, where no zone or size is in the way', () => {
+  it('assigns preferred coordinators by weight, within one, when no placement limit applies', () => {
     fc.assert(
       fc.property(histories({ ...small, zones: 1 }), (history) => {
         for (const { next } of stagesOf(history)) {
@@ -246,7 +252,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('spreads what a member holds over all others, after many joins as in a first layout', () => {
+  it('keeps the number of partitions shared by each pair of members even after many joins', () => {
     let layout = firstLayout(alike(3), 1024, 3);
     for (let born = 3; born < 10; born += 1) {
       const candidate = { id: memberId(born), weight: 1, zone: '' };
@@ -261,7 +267,7 @@ describe('a changed layout', () => {
     }
   });
 
-  it('changes few first places: hardly more than it must', () => {
+  it('reassigns close to the minimum number of preferred coordinators on a join or leave', () => {
     const ten = firstLayout(alike(10), 1024, 3);
     const candidate = { id: memberId(10), weight: 1, zone: '' };
     const changes: readonly Change[] = [
@@ -276,7 +282,7 @@ describe('a changed layout', () => {
     }
   });
 
-  it('gives a candidate all places of the member that it replaces, and moves nothing else', () => {
+  it('gives a replacement node all partitions of its predecessor and moves nothing else', () => {
     const before = firstLayout(sixOfThreeZones, 256, 3);
     const id = memberId(2);
     const candidate = { id: memberId(9), weight: 2, zone: 'a' };
@@ -295,7 +301,7 @@ describe('a changed layout', () => {
     for (const { from, to } of transfers) expect([from, to]).to.deep.equal([id, candidate.id]);
   });
 
-  it('only adds owners while there are too few of them', () => {
+  it('only adds replicas while the ring has fewer than N members', () => {
     let layout = firstLayout(alike(1), 64, 3);
     for (const count of [2, 3]) {
       const candidate = { id: memberId(count), weight: 1, zone: '' };
@@ -309,7 +315,7 @@ describe('a changed layout', () => {
     }
   });
 
-  it('spreads over three zones of two nodes of weights 1 and 2, joined one after another', () => {
+  it('balances three zones with nodes of weights 1 and 2, in any join order', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray([...sixOfThreeZones], { minLength: 6 }), (joining) => {
         const [founder, ...others] = joining;
@@ -324,7 +330,7 @@ describe('a changed layout', () => {
     );
   });
 
-  it('takes joins close together as one change, and changes in their order', () => {
+  it('applies a batch of changes in order as a single layout version', () => {
     const two = firstLayout(alike(2), 64, 3);
     const joins = [2, 3, 4].map((at): Change => {
       return { kind: 'join', candidate: { id: memberId(at), weight: 1, zone: '' } };
@@ -337,7 +343,7 @@ describe('a changed layout', () => {
     expect(back.weights).to.deep.equal([1, 1, 1, 1, 1]);
   });
 
-  it('refuses what cannot be', () => {
+  it('rejects invalid membership changes', () => {
     const [a, b, c] = [memberId(0), memberId(1), memberId(2)];
     const fresh: Candidate = { id: c, weight: 1, zone: '' };
     const two = firstLayout(alike(2), 8, 3);

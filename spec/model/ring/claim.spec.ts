@@ -1,4 +1,4 @@
-/** The first layout: legal, fair, spread, and the same on whichever node it is computed. */
+/** Checks that the initial layout is valid, balanced, spread over zones and deterministic. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { firstLayout } from '../../../lib/model/ring/claim.ts';
@@ -18,8 +18,8 @@ import {
 const weights = fc.integer({ min: 1, max: 10 });
 const runs = { numRuns: 1000 };
 
-describe('the first layout', () => {
-  it('gives each partition N distinct owners, or all members where there are fewer', () => {
+describe('initial layout', () => {
+  it('gives each partition N distinct owners, or all members if there are fewer than N', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
         const layout = firstLayout(candidates, partitions, n);
@@ -36,7 +36,7 @@ describe('the first layout', () => {
     );
   });
 
-  it('is the same in whatever order the candidates come', () => {
+  it('computes the same layout for any order of candidates', () => {
     const shuffled = wanted(weights).chain((drawn) =>
       fc
         .shuffledSubarray([...drawn.candidates], { minLength: drawn.candidates.length })
@@ -52,7 +52,7 @@ describe('the first layout', () => {
     );
   });
 
-  it('puts no more replicas of a partition into a zone than it must', () => {
+  it('minimizes the number of replicas of a partition in any one zone', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
         expectSpread(firstLayout(candidates, partitions, n));
@@ -61,7 +61,7 @@ describe('the first layout', () => {
     );
   });
 
-  it('loads members by weight, within one partition, wherever zones leave the choice', () => {
+  it('assigns partitions by weight, within one, where the zone limit allows', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
         expectFair(firstLayout(candidates, partitions, n));
@@ -70,7 +70,7 @@ describe('the first layout', () => {
     );
   });
 
-  it('makes members of equal weight first equally often, within one, whatever their zones', () => {
+  it('spreads preferred coordinators evenly over equal-weight members regardless of zones', () => {
     fc.assert(
       fc.property(wanted(fc.constant(3)), ({ candidates, partitions, n }) => {
         const { first } = partitionsOf(firstLayout(candidates, partitions, n));
@@ -80,7 +80,7 @@ describe('the first layout', () => {
     );
   });
 
-  it('makes members first by weight, within one, where no zone or size is in the way', () => {
+  it('assigns preferred coordinators by weight, within one, when no placement limit applies', () => {
     const free = wanted(weights).filter(({ candidates, n }) => isFree(candidates, n));
     fc.assert(
       fc.property(free, ({ candidates: drawn, partitions, n }) => {
@@ -91,12 +91,12 @@ describe('the first layout', () => {
     );
   });
 
-  it('spreads over three zones of two nodes of weights 1 and 2, within a partition', () => {
+  it('balances three zones with nodes of weights 1 and 2 to within one partition', () => {
     expectSixOfThreeZones(firstLayout(sixOfThreeZones, 1024, 3));
   });
 
   for (const count of [1, 2, 3, 4, 5, 7, 10]) {
-    it(`is within one of even for ${count} members alike, for partitions and first places`, () => {
+    it(`balances partitions and coordinator roles to within one across ${count} identical members`, () => {
       const { owned, first } = partitionsOf(firstLayout(alike(count), 1024, 3));
       expect(spreadOf(owned)).to.be.at.most(1);
       expect(spreadOf(first)).to.be.at.most(1);
@@ -104,7 +104,7 @@ describe('the first layout', () => {
   }
 
   for (const count of [3, 4, 5, 7, 10]) {
-    it(`spreads what a member is first for over the ${count - 1} others`, () => {
+    it(`spreads the failover load of each coordinator over the other ${count - 1} members`, () => {
       const { n, owners, partitions } = firstLayout(alike(count), 1024, 3);
       const follows = Array.from({ length: count }, () => new Array<number>(count).fill(0));
       for (let at = 0; at < partitions * n; at += n) {

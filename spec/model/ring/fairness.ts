@@ -1,11 +1,11 @@
-/** What a fair layout is, said again and otherwise than the claim computes it. */
+/** Assertions about layout balance, written independently of the claim algorithm. */
 import { expect } from 'chai';
 import type { Candidate } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { partitionsOf } from '../../../lib/model/ring/preference-list.ts';
 import { memberId } from './arbitraries.ts';
 
-/** The fewest replicas of a row that some zone has to take. */
+/** Returns the smallest feasible limit on replicas of a partition per zone. */
 export function zoneMaxOf({ n, zones }: Layout): number {
   const sizes = new Map<string, number>();
   for (const zone of zones) sizes.set(zone, (sizes.get(zone) ?? 0) + 1);
@@ -20,17 +20,20 @@ export function rowsOf({ n, partitions, owners }: Layout): readonly (readonly nu
   );
 }
 
-/** No zone has more replicas of a partition than it must. */
+/** Asserts that no zone has more replicas of a partition than necessary. */
 export function expectSpread(layout: Layout): void {
   const zoneMax = zoneMaxOf(layout);
   const crowded = rowsOf(layout).findIndex((row) => {
     const zones = row.map((owner) => layout.zones[owner]);
     return zones.some((zone) => zones.filter((other) => other === zone).length > zoneMax);
   });
-  expect(crowded, 'a partition with too many owners of one zone').to.equal(-1);
+  expect(crowded, 'partition with too many owners in one zone').to.equal(-1);
 }
 
-/** A member that could hold more is no further below its share than any other is above its own. */
+/**
+ * Asserts that no member with spare capacity is underloaded relative to another, allowing for
+ * weights and rounding.
+ */
 export function expectFair(layout: Layout): void {
   const { partitions, weights, zones } = layout;
   const { owned } = partitionsOf(layout);
@@ -45,12 +48,13 @@ export function expectFair(layout: Layout): void {
     for (const [rich, holds] of owned.entries()) {
       if (zoneIsFull && zones[rich] !== zone) continue;
       const most = (holds - 1) / (weights[rich] ?? 1);
-      if (least <= most - 1e-9) expect.fail(`${poor} holds ${has}, but ${rich} ${holds}`);
+      if (least <= most - 1e-9)
+        expect.fail(`member ${poor} holds ${has} partitions, but member ${rich} holds ${holds}`);
     }
   }
 }
 
-/** No size is in the way of what weights demand. */
+/** True if no member's weighted share exceeds one replica of every partition. */
 export function isFree(candidates: readonly { readonly weight: number }[], n: number): boolean {
   const total = candidates.reduce((sum, { weight }) => sum + weight, 0);
   return candidates.every(({ weight }) => weight * Math.min(n, candidates.length) <= total);
@@ -61,11 +65,14 @@ export function expectFirstsByWeight(layout: Layout): void {
   const total = weights.reduce((sum, weight) => sum + weight, 0);
   for (const [member, first] of partitionsOf(layout).first.entries()) {
     const share = (partitions * (weights[member] ?? 1)) / total;
-    expect(Math.abs(first - share), `first places of ${member}`).to.be.below(1);
+    expect(Math.abs(first - share), `partitions coordinated by member ${member}`).to.be.below(1);
   }
 }
 
-/** Of equal weights: no chain leads from one with too many to one that should have more. */
+/**
+ * For equal weights, asserts that no path could move a coordinator role from an overloaded member
+ * to an underloaded one.
+ */
 export function expectFirstsLevel(layout: Layout): void {
   const { first } = partitionsOf(layout);
   const share = layout.partitions / first.length;
@@ -80,7 +87,7 @@ export function expectFirstsLevel(layout: Layout): void {
     for (const [rich, count] of first.entries()) {
       if (count <= bound) continue;
       const poor = [...(reaches[rich] ?? [])].filter((other) => (first[other] ?? 0) < bound);
-      expect(poor, `${rich} could pass a first place on`).to.deep.equal([]);
+      expect(poor, `member ${rich} could give up a coordinator role`).to.deep.equal([]);
     }
   }
 }
@@ -89,7 +96,7 @@ export function spreadOf(counts: readonly number[]): number {
   return Math.max(...counts) - Math.min(...counts);
 }
 
-/** Zones a, b and c, in each a node of weight 1 and one of weight 2. */
+/** Three zones, each with one node of weight 1 and one of weight 2. */
 export const sixOfThreeZones: readonly Candidate[] = ['a', 'b', 'c'].flatMap((zone, at) =>
   [1, 2].map((weight) => ({ id: memberId(at * 2 + weight), weight, zone })),
 );

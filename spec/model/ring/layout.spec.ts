@@ -1,4 +1,4 @@
-/** The table of owners, as stored, sent and checked. */
+/** Tests encoding, validation and fingerprinting of ring layouts. */
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -22,8 +22,8 @@ const layouts = fc
     removed: removed.sort(),
   }));
 
-describe('a layout', () => {
-  it('survives its encoding', () => {
+describe('ring layout', () => {
+  it('round-trips any layout through the codec', () => {
     fc.assert(
       fc.property(layouts, (layout) => {
         expect(decodeLayout(encodeLayout(layout))).to.deep.equal(layout);
@@ -31,7 +31,7 @@ describe('a layout', () => {
     );
   });
 
-  it('is refused when it is cut short or goes on', () => {
+  it('rejects a truncated layout, trailing bytes and an unknown format', () => {
     const bytes = encodeLayout(firstLayout(alike(4), 8, 3));
     for (let length = 0; length < bytes.length; length += 1) {
       expect(() => decodeLayout(bytes.subarray(0, length)), `${length}`).to.throw(CodecError);
@@ -43,7 +43,7 @@ describe('a layout', () => {
     );
   });
 
-  it('is decoded as something legal or refused, whatever byte is changed', () => {
+  it('either decodes a valid layout or throws a CodecError when any byte is changed', () => {
     const sound = firstLayout(alike(4), 8, 3);
     const zones = ['rack', '\u00e4', '', 'rack'];
     const bytes = encodeLayout({ ...sound, zones, removed: [memberId(9)] });
@@ -61,7 +61,7 @@ describe('a layout', () => {
     );
   });
 
-  it('names what is wrong with it', () => {
+  it('describes the problem with an invalid layout', () => {
     const sound = firstLayout(alike(4), 8, 3);
     const twice = Uint16Array.from(sound.owners);
     twice[1] = twice[0] ?? 0;
@@ -97,7 +97,7 @@ describe('a layout', () => {
       expect(faultOfLayout({ ...sound, ...change })).to.match(fault);
     }
   });
-  it('is told apart by its fingerprint from whatever differs', () => {
+  it('changes the fingerprint when any field of the layout changes', () => {
     const sha256 = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
     const sound = firstLayout(alike(4), 8, 3);
     const others: readonly Partial<Layout>[] = [

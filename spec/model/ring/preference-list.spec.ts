@@ -1,4 +1,4 @@
-/** Owners first, then everybody else; during a change the owners of both layouts. */
+/** Tests the order of owners and fallbacks, both in a stable ring and during a layout change. */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { type Change, nextLayout } from '../../../lib/model/ring/changes.ts';
@@ -12,7 +12,7 @@ import {
 } from '../../../lib/model/ring/preference-list.ts';
 import { alike, memberId, wanted } from './arbitraries.ts';
 
-/** Members are called by their number in `memberId`, whatever the layout calls them. */
+/** Recovers the index that was passed to `memberId`, which is stable across layouts. */
 function numberOf(id: string): number {
   return Number.parseInt(id.slice(8), 16);
 }
@@ -30,8 +30,8 @@ function newcomer(index: number): Change {
   return { kind: 'join', candidate: { id: memberId(index), weight: 1, zone: '' } };
 }
 
-describe('a preference list', () => {
-  it('names each member once: the owners as in the layout, then the fallbacks', () => {
+describe('preference lists', () => {
+  it('lists each member once, with the owners in layout order before the fallbacks', () => {
     fc.assert(
       fc.property(wanted(fc.constant(1)), ({ candidates, partitions, n }) => {
         const layout = firstLayout(candidates, partitions, n);
@@ -48,7 +48,7 @@ describe('a preference list', () => {
     );
   });
 
-  it('has, during a change, the owners of both layouts, and none of them as a fallback', () => {
+  it('includes the owners of both layouts during a change and excludes them from the fallbacks', () => {
     const anyChange = fc.constantFrom<readonly Change[]>(
       [newcomer(50)],
       [newcomer(50), newcomer(51)],
@@ -76,7 +76,7 @@ describe('a preference list', () => {
     );
   });
 
-  it('keeps the order of the fallbacks when the layout changes', () => {
+  it('preserves the order of fallbacks across a layout change', () => {
     const older = firstLayout(alike(9), 64, 3);
     const newest = nextLayout(older, [{ kind: 'leave', id: memberId(4) }], 3);
     const [before, later] = [older, newest].map(
@@ -89,7 +89,7 @@ describe('a preference list', () => {
     }
   });
 
-  it('lets owners that give a partition up stand in for those that are to own it', () => {
+  it('lets outgoing owners hold hints for incoming owners', () => {
     const older = firstLayout(alike(3), 64, 3);
     const joins = alike(5)
       .slice(3)
@@ -111,7 +111,7 @@ describe('a preference list', () => {
     }
   });
 
-  it('lets no member stand in for itself once it has given a partition up', () => {
+  it('never lets a former owner hold a hint for itself', () => {
     const older = firstLayout(alike(3), 64, 3);
     const joins = alike(6)
       .slice(3)
@@ -127,14 +127,14 @@ describe('a preference list', () => {
     expect(givenUp).to.be.above(0);
   });
 
-  it('hands out the same arrays every time', () => {
+  it('returns the same cached arrays on repeated lookups', () => {
     const lists = new PreferenceLists(atRest(firstLayout(alike(6), 16, 3)), numberOf);
     expect(lists.owners(7)).to.equal(lists.owners(7));
     expect(lists.sets(7)).to.equal(lists.sets(7));
     expect(lists.fallbacks(7)).to.equal(lists.fallbacks(7));
   });
 
-  it('spreads over all others what one member would have to stand in for', () => {
+  it('spreads the fallback load for a failed member over all other members', () => {
     const layout = firstLayout(alike(10), 1024, 3);
     const lists = new PreferenceLists(atRest(layout), numberOf);
     const standsIn = new Array<number>(10).fill(0);
@@ -148,8 +148,8 @@ describe('a preference list', () => {
   });
 });
 
-describe('the partitions of a member', () => {
-  it('are as many as the layout counts, ascending, and none of a stranger', () => {
+describe('partitions owned by a member', () => {
+  it('lists owned partitions in ascending order, and none for a non-member', () => {
     const layout = firstLayout(alike(5), 64, 3);
     const { owned, first } = partitionsOf(layout);
     for (const [index, id] of layout.members.entries()) {

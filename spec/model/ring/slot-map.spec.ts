@@ -27,7 +27,7 @@ function memberOf(index: number, state: SlotMapMember['state']): SlotMapMember {
 
 const states = fc.constantFrom<SlotMapMember['state']>('up', 'up', 'suspect', 'down', 'leaving');
 
-/** A layout, some of its members down, and maybe one that joins. */
+/** Generates a layout in which some members may be down and one may be joining. */
 const world = fc
   .record({
     states: fc.array(states, { minLength: 1, maxLength: 9 }),
@@ -64,8 +64,8 @@ function rowOf({ layout }: World, partition: number): string[] {
   return Array.from(row, (owner) => layout.members[owner] ?? '');
 }
 
-describe('a slot map', () => {
-  it('covers every slot once, in order, and joins neighbours with equal rows', () => {
+describe('slot map', () => {
+  it('covers every slot once, in order, and merges adjacent ranges with the same owners', () => {
     fc.assert(
       fc.property(world, ({ map }) => {
         let next = 0;
@@ -81,7 +81,7 @@ describe('a slot map', () => {
     );
   });
 
-  it('shows the row of the layout, those that are down behind the others', () => {
+  it('lists owners in preference order, with members that are down last', () => {
     fc.assert(
       fc.property(world, (given) => {
         const { layout, map } = given;
@@ -101,7 +101,7 @@ describe('a slot map', () => {
     );
   });
 
-  it('gives each slot one master, which is down only where all its owners are', () => {
+  it('gives each slot one master, which is down only if all its owners are down', () => {
     fc.assert(
       fc.property(world, ({ map }) => {
         const ranges = rangesByMaster(map);
@@ -121,7 +121,7 @@ describe('a slot map', () => {
     );
   });
 
-  it('is the same on every node, but for which one is marked as itself', () => {
+  it('produces the same map on every node except for the self index', () => {
     fc.assert(
       fc.property(world, ({ layout, members, map }) => {
         for (const { id } of members) {
@@ -133,7 +133,7 @@ describe('a slot map', () => {
     );
   });
 
-  it('gives every node slots of its own, and none to one that joins', () => {
+  it('makes exactly one node the master of each slot, never a joining node', () => {
     fc.assert(
       fc.property(world, ({ layout, members }) => {
         const owned = new Uint8Array(slotCount);
@@ -151,12 +151,12 @@ describe('a slot map', () => {
   });
 });
 
-describe('a set of slots', () => {
+describe('slot set', () => {
   const range = fc
     .tuple(fc.nat({ max: slotCount - 1 }), fc.nat({ max: 400 }))
     .map(([start, more]): SlotRange => ({ start, end: Math.min(start + more, slotCount - 1) }));
 
-  it('holds what its ranges hold, and steps from one to the next', () => {
+  it('contains exactly the slots of its ranges and iterates over them in order', () => {
     fc.assert(
       fc.property(fc.array(range, { maxLength: 8 }), (ranges) => {
         const set = SlotSet.of(ranges);

@@ -23,7 +23,7 @@ function apply(update: Update, current?: Visible): Effect {
   return effect;
 }
 
-/** The effect as a short text: `abc@0`, `none`, `delete`, `@60000` (expiry), `-ERR ...`. */
+/** Formats an effect for comparison: `abc@0`, `none`, `delete`, `@60000` (expiry) or `-ERR ...`. */
 function shown(effect: Effect): string {
   switch (effect.kind) {
     case 'value':
@@ -71,153 +71,203 @@ function rule(title: string, update: Update, current: Visible | undefined, effec
   });
 }
 
-describe('update', () => {
-  rule('set drops the old expiry', set(), held('a', laterMs), 'new@0');
-  rule('set takes a new expiry', set({ expireAtMs: laterMs }), missing, `new@${laterMs}`);
+describe('string updates', () => {
+  rule('SET clears the existing expiry', set(), held('a', laterMs), 'new@0');
+  rule('SET stores the given expiry', set({ expireAtMs: laterMs }), missing, `new@${laterMs}`);
   rule(
-    'set KEEPTTL keeps the old expiry',
+    'SET KEEPTTL preserves the existing expiry',
     set({ expireAtMs: 'keep' }),
     held('a', laterMs),
     `new@${laterMs}`,
   );
-  rule('set KEEPTTL of a new key has none', set({ expireAtMs: 'keep' }), missing, 'new@0');
-  rule('set NX writes a missing key', set({ condition: 'nx' }), missing, 'new@0');
-  rule('set NX leaves a key alone', set({ condition: 'nx' }), held(''), 'none');
-  rule('set XX leaves a gap alone', set({ condition: 'xx' }), missing, 'none');
-  rule('set XX replaces a key', set({ condition: 'xx' }), held('a'), 'new@0');
-
-  rule('append makes a missing key', append('ab'), missing, 'ab@0');
-  rule('append of nothing makes an empty key', append(''), missing, '@0');
-  rule('append keeps the expiry', append('b'), held('a', laterMs), `ab@${laterMs}`);
-  rule('append fills up to the limit', append('b'), held('a'.repeat(999)), `${'a'.repeat(999)}b@0`);
-  rule('append refuses to pass the limit', append('b'), held('a'.repeat(1000)), tooLong);
-
-  rule('set-range pads a missing key with zeros', setRange(2, 'x'), missing, '\0\0x@0');
-  rule('set-range writes inside', setRange(1, 'XY'), held('abcd', laterMs), `aXYd@${laterMs}`);
-  rule('set-range grows a value', setRange(5, 'x'), held('abc'), 'abc\0\0x@0');
-  rule('set-range of nothing makes no key', setRange(5, ''), missing, 'none');
   rule(
-    'set-range of nothing changes no value, not even beyond the limit',
+    'SET KEEPTTL creates a missing key without an expiry',
+    set({ expireAtMs: 'keep' }),
+    missing,
+    'new@0',
+  );
+  rule('SET NX creates a missing key', set({ condition: 'nx' }), missing, 'new@0');
+  rule('SET NX does not overwrite an existing key', set({ condition: 'nx' }), held(''), 'none');
+  rule('SET XX does not create a missing key', set({ condition: 'xx' }), missing, 'none');
+  rule('SET XX overwrites an existing key', set({ condition: 'xx' }), held('a'), 'new@0');
+
+  rule('APPEND creates a missing key', append('ab'), missing, 'ab@0');
+  rule('APPEND of an empty string creates an empty key', append(''), missing, '@0');
+  rule('APPEND preserves the expiry', append('b'), held('a', laterMs), `ab@${laterMs}`);
+  rule(
+    'APPEND grows a value up to the size limit',
+    append('b'),
+    held('a'.repeat(999)),
+    `${'a'.repeat(999)}b@0`,
+  );
+  rule('APPEND fails beyond the size limit', append('b'), held('a'.repeat(1000)), tooLong);
+
+  rule('SETRANGE zero-pads a missing key', setRange(2, 'x'), missing, '\0\0x@0');
+  rule(
+    'SETRANGE overwrites bytes inside a value',
+    setRange(1, 'XY'),
+    held('abcd', laterMs),
+    `aXYd@${laterMs}`,
+  );
+  rule('SETRANGE extends a value', setRange(5, 'x'), held('abc'), 'abc\0\0x@0');
+  rule('SETRANGE with an empty string does not create a key', setRange(5, ''), missing, 'none');
+  rule(
+    'SETRANGE with an empty string is a no-op even beyond the size limit',
     setRange(5000, ''),
     held('a'),
     'none',
   );
-  rule('set-range fills up to the limit', setRange(999, 'x'), missing, `${'\0'.repeat(999)}x@0`);
-  rule('set-range refuses to pass the limit', setRange(1000, 'x'), missing, tooLong);
-
-  rule('set-bit counts from the highest bit', setBit(0, 1), missing, '\x80@0');
-  rule('set-bit makes a missing key even for 0', setBit(9, 0), missing, '\0\0@0');
-  rule('set-bit clears', setBit(7, 0), held('\xff', laterMs), `\xfe@${laterMs}`);
-  rule('set-bit grows a value', setBit(16, 1), held('a'), 'a\0\x80@0');
-  rule('set-bit writes nothing where the bit is so', setBit(7, 1), held('a'), 'none');
   rule(
-    'set-bit refuses to pass the limit',
+    'SETRANGE grows a value up to the size limit',
+    setRange(999, 'x'),
+    missing,
+    `${'\0'.repeat(999)}x@0`,
+  );
+  rule('SETRANGE fails beyond the size limit', setRange(1000, 'x'), missing, tooLong);
+
+  rule('SETBIT numbers bits from the most significant', setBit(0, 1), missing, '\x80@0');
+  rule('SETBIT creates a missing key even when setting 0', setBit(9, 0), missing, '\0\0@0');
+  rule('SETBIT clears a bit', setBit(7, 0), held('\xff', laterMs), `\xfe@${laterMs}`);
+  rule('SETBIT extends a value', setBit(16, 1), held('a'), 'a\0\x80@0');
+  rule('SETBIT writes nothing if the bit already has that value', setBit(7, 1), held('a'), 'none');
+  rule(
+    'SETBIT fails beyond the size limit',
     setBit(8000, 1),
     missing,
     '-ERR bit offset is not an integer or out of range',
   );
   rule(
-    'set-bit changes what is longer already',
+    'SETBIT modifies a value that already exceeds the size limit',
     setBit(8007, 1),
     held('\0'.repeat(1001)),
     `${'\0'.repeat(1000)}\x01@0`,
   );
-  rule('set-bit takes the last bit', setBit(7999, 1), missing, `${'\0'.repeat(999)}\x01@0`);
-
-  rule('increment starts at 0', increment(-3n), missing, '-3@0');
-  rule('increment keeps the expiry', increment(1n), held('41', laterMs), `42@${laterMs}`);
   rule(
-    'increment reaches the largest integer',
+    'SETBIT accepts the last bit within the size limit',
+    setBit(7999, 1),
+    missing,
+    `${'\0'.repeat(999)}\x01@0`,
+  );
+
+  rule('INCRBY treats a missing key as 0', increment(-3n), missing, '-3@0');
+  rule('INCRBY preserves the expiry', increment(1n), held('41', laterMs), `42@${laterMs}`);
+  rule(
+    'INCRBY can reach the maximum 64-bit integer',
     increment(1n),
     held('9223372036854775806'),
     '9223372036854775807@0',
   );
-  rule('increment refuses to overflow', increment(1n), held('9223372036854775807'), overflow);
-  rule('increment refuses to underflow', increment(-1n), held('-9223372036854775808'), overflow);
-  rule('increment refuses leading zeros', increment(1n), held('01'), noInteger);
-  rule('increment refuses an empty value', increment(1n), held(''), noInteger);
-  rule('increment refuses a float', increment(1n), held('1.0'), noInteger);
+  rule('INCRBY fails on overflow', increment(1n), held('9223372036854775807'), overflow);
+  rule('INCRBY fails on underflow', increment(-1n), held('-9223372036854775808'), overflow);
+  rule('INCRBY rejects a value with leading zeros', increment(1n), held('01'), noInteger);
+  rule('INCRBY rejects an empty value', increment(1n), held(''), noInteger);
+  rule('INCRBY rejects a floating-point value', increment(1n), held('1.0'), noInteger);
 
-  rule('increment-float starts at 0', incrementFloat('0.5'), missing, '0.5@0');
+  rule('INCRBYFLOAT treats a missing key as 0', incrementFloat('0.5'), missing, '0.5@0');
   rule(
-    'increment-float keeps the expiry',
+    'INCRBYFLOAT preserves the expiry',
     incrementFloat('0.1'),
     held('10.50', laterMs),
     `10.6@${laterMs}`,
   );
   rule(
-    'increment-float refuses other text',
+    'INCRBYFLOAT rejects a non-numeric value',
     incrementFloat('1'),
     held('a'),
     '-ERR value is not a valid float',
   );
   rule(
-    'increment-float refuses another increment',
+    'INCRBYFLOAT rejects a non-numeric increment',
     incrementFloat('a'),
     missing,
     '-ERR value is not a valid float',
   );
   rule(
-    'increment-float refuses infinity',
+    'INCRBYFLOAT rejects an infinite result',
     incrementFloat('inf'),
     missing,
     '-ERR increment would produce NaN or Infinity',
   );
 
-  rule('expire needs a key', expire(laterMs), missing, 'none');
-  rule('expire sets the instant', expire(laterMs), held('a'), `@${laterMs}`);
-  rule('expire now deletes', expire(nowMs), held('a'), 'delete');
-  rule('expire in the past deletes', expire(-5), held('a'), 'delete');
-  rule('expire checks its condition before it deletes', expire(5, { xx: true }), held('a'), 'none');
-  rule('expire NX needs no expiry', expire(laterMs, { nx: true }), held('a'), `@${laterMs}`);
-  rule('expire NX refuses an expiry', expire(laterMs, { nx: true }), held('a', laterMs), 'none');
+  rule('EXPIRE is a no-op on a missing key', expire(laterMs), missing, 'none');
+  rule('EXPIRE sets the expiry time', expire(laterMs), held('a'), `@${laterMs}`);
+  rule('EXPIRE at the current time deletes the key', expire(nowMs), held('a'), 'delete');
+  rule('EXPIRE in the past deletes the key', expire(-5), held('a'), 'delete');
   rule(
-    'expire XX needs an expiry',
+    'EXPIRE checks its condition before deleting the key',
+    expire(5, { xx: true }),
+    held('a'),
+    'none',
+  );
+  rule(
+    'EXPIRE NX applies to a key without an expiry',
+    expire(laterMs, { nx: true }),
+    held('a'),
+    `@${laterMs}`,
+  );
+  rule(
+    'EXPIRE NX skips a key that has an expiry',
+    expire(laterMs, { nx: true }),
+    held('a', laterMs),
+    'none',
+  );
+  rule(
+    'EXPIRE XX applies to a key that has an expiry',
     expire(laterMs + 1, { xx: true }),
     held('a', laterMs),
     `@${laterMs + 1}`,
   );
   rule(
-    'expire GT refuses an equal instant',
+    'EXPIRE GT ignores an equal expiry time',
     expire(laterMs, { gt: true }),
     held('a', laterMs),
     'none',
   );
   rule(
-    'expire GT takes a later instant',
+    'EXPIRE GT accepts a later expiry time',
     expire(laterMs + 1, { gt: true }),
     held('a', laterMs),
     `@${laterMs + 1}`,
   );
-  rule('expire GT counts no expiry as infinite', expire(laterMs, { gt: true }), held('a'), 'none');
   rule(
-    'expire LT refuses an equal instant',
+    'EXPIRE GT treats a missing expiry as infinite',
+    expire(laterMs, { gt: true }),
+    held('a'),
+    'none',
+  );
+  rule(
+    'EXPIRE LT ignores an equal expiry time',
     expire(laterMs, { lt: true }),
     held('a', laterMs),
     'none',
   );
   rule(
-    'expire LT takes an earlier instant',
+    'EXPIRE LT accepts an earlier expiry time',
     expire(laterMs - 1, { lt: true }),
     held('a', laterMs),
     `@${laterMs - 1}`,
   );
   rule(
-    'expire LT counts no expiry as infinite',
+    'EXPIRE LT treats a missing expiry as infinite',
     expire(laterMs, { lt: true }),
     held('a'),
     `@${laterMs}`,
   );
-  rule('expire XX LT needs both', expire(laterMs, { xx: true, lt: true }), held('a'), 'none');
+  rule(
+    'EXPIRE XX LT requires both conditions to hold',
+    expire(laterMs, { xx: true, lt: true }),
+    held('a'),
+    'none',
+  );
 
-  rule('persist takes the expiry away', { kind: 'persist' }, held('a', laterMs), '@0');
-  rule('persist has nothing to do without one', { kind: 'persist' }, held('a'), 'none');
-  rule('persist needs a key', { kind: 'persist' }, missing, 'none');
+  rule('PERSIST removes the expiry', { kind: 'persist' }, held('a', laterMs), '@0');
+  rule('PERSIST is a no-op on a key without an expiry', { kind: 'persist' }, held('a'), 'none');
+  rule('PERSIST is a no-op on a missing key', { kind: 'persist' }, missing, 'none');
 
-  rule('delete removes a key', { kind: 'delete' }, held('a'), 'delete');
-  rule('delete has nothing to do on a gap', { kind: 'delete' }, missing, 'none');
+  rule('DEL removes an existing key', { kind: 'delete' }, held('a'), 'delete');
+  rule('DEL is a no-op on a missing key', { kind: 'delete' }, missing, 'none');
 
-  it('may hand on the very bytes it was given', () => {
+  it('SET reuses the input buffer without copying it', () => {
     const value = bytes('shared');
     const effect = apply({ kind: 'set', bytes: value, expireAtMs: 0 });
     expect(effect.kind === 'value' && effect.bytes === value).to.equal(true);

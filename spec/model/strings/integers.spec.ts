@@ -4,8 +4,8 @@ import { int64Max, int64Min, parseInt64 } from '../../../lib/model/strings/integ
 
 const parse = (text: string) => parseInt64(Buffer.from(text, 'latin1'));
 
-describe('64-bit integer text', () => {
-  it('reads every signed 64-bit number from its canonical text', () => {
+describe('64-bit integer parsing', () => {
+  it('parses any canonical signed 64-bit integer', () => {
     const any = fc.oneof(
       fc.bigInt({ min: int64Min, max: int64Max }),
       fc.maxSafeInteger().map(BigInt),
@@ -19,8 +19,8 @@ describe('64-bit integer text', () => {
     );
   });
 
-  it('refuses every other text', () => {
-    // biome-ignore format: a list of texts
+  it('rejects non-canonical and out-of-range integers', () => {
+    // biome-ignore format: keep the list compact
     const refused = [
       '', '-', '+1', ' 1', '1 ', '01', '00', '-0', '-01', '1.0', '1e3', '0x1', '--1', 'abc', '1a',
       '12345678901234567x', '9223372036854775808', '-9223372036854775809', '99999999999999999999',
@@ -29,7 +29,7 @@ describe('64-bit integer text', () => {
     for (const text of refused) expect(parse(text), JSON.stringify(text)).to.equal(undefined);
   });
 
-  it('accepts exactly what prints back to itself', () => {
+  it('accepts an integer only if formatting it reproduces the input', () => {
     const text = fc.string({ unit: fc.constantFrom(...'-+0123456789 .'), maxLength: 22 });
     fc.assert(
       fc.property(text, (digits) => {

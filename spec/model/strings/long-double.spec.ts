@@ -8,14 +8,17 @@ import {
 
 const parse = (text: string) => parseLongDouble(Buffer.from(text, 'latin1'));
 
-/** undefined: a summand is no float; 'infinite': the sum is not finite. */
+/**
+ * Returns the formatted sum, undefined if an operand is invalid, or 'infinite' if the sum is not
+ * finite.
+ */
 function add(a: string, b: string): string | undefined {
   const [x, y] = [parse(a), parse(b)];
   if (x === undefined || y === undefined) return undefined;
   return formatLongDouble(addLongDoubles(x, y)) ?? 'infinite';
 }
 
-/** What redis-server 7.0.15 on x86-64 answered to SET k <a>, INCRBYFLOAT k <b>. */
+/** Replies of redis-server 7.0.15 on x86-64 to SET k <a> followed by INCRBYFLOAT k <b>. */
 const sums: readonly (readonly [a: string, b: string, sum: string])[] = [
   ['5', '0.1', '5.1'],
   ['0.1', '0.2', '0.3'],
@@ -51,20 +54,20 @@ const sums: readonly (readonly [a: string, b: string, sum: string])[] = [
 
 describe('long double', () => {
   for (const [a, b, sum] of sums) {
-    it(`adds ${a} and ${b} to ${sum}, as Redis does`, () => {
+    it(`computes ${a} + ${b} = ${sum}, as Redis does`, () => {
       expect(add(a, b)).to.equal(sum);
       expect(add(b, a)).to.equal(sum);
     });
   }
 
-  it('prints its largest values in full', () => {
+  it('formats the largest values with all their digits', () => {
     const text = add('1e4932', '0x1p-1') ?? '';
     expect(text).to.have.length(4933);
     expect(text).to.match(/^1000000000000000000006018949387963891323\d+1886622720$/);
   });
 
-  it('refuses what is no float, overflows, or underflows to zero', () => {
-    // biome-ignore format: a list of texts
+  it('rejects input that is malformed, overflows or underflows to zero', () => {
+    // biome-ignore format: keep the list compact
     const refused = [
       '', 'abc', 'nan', ' 1', '1 ', '\n1', '1\n', '1e', '1e+', 'e5', '.', '+', '-', '--1', '0x',
       '0x.p1', '0x1p', '1.2.3', '1e5.5', '1_0', '1,5', 'infinit', '1\0', '1e4933', '-1e4933',
@@ -74,7 +77,7 @@ describe('long double', () => {
     expect(parse('1'.repeat(5120))).to.equal(undefined);
   });
 
-  it('reads zero whatever its exponent', () => {
+  it('parses zero with any exponent', () => {
     for (const text of ['0e999999999', '-0.000e-99999', '0x0p99999', '.0']) {
       expect(add(text, '1')).to.equal('1');
     }
@@ -98,7 +101,7 @@ describe('long double', () => {
     );
   });
 
-  it('takes its time from the length of the text, not from what it says', () => {
+  it('parses 5000-digit input with extreme exponents without hanging', () => {
     const nines = '9'.repeat(5000);
     for (const text of [`${nines}x`, `0x${nines}x`, `.${nines}x`, nines, `${nines}e-9000`]) {
       const value = parse(text);

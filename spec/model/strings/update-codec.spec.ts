@@ -57,7 +57,7 @@ const anyUpdate: fc.Arbitrary<Update> = fc.oneof(
 );
 
 describe('update codec', () => {
-  it('has the layout that other versions read: codes and flags are only ever added', () => {
+  it('produces the exact wire format that other versions expect', () => {
     const hi = Buffer.from('hi');
     const condition = { nx: false, xx: true, gt: true, lt: false };
     const known: readonly (readonly [Update, string])[] = [
@@ -79,7 +79,7 @@ describe('update codec', () => {
     }
   });
 
-  it('gives back what it was given, at any offset', () => {
+  it('round-trips any update at any offset', () => {
     fc.assert(
       fc.property(anyUpdate, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (update, before, behind) => {
         const found = encode(update, before, behind);
@@ -89,14 +89,14 @@ describe('update codec', () => {
     );
   });
 
-  it('hands out values as views of what it read', () => {
+  it('returns values as views into the input buffer', () => {
     const found = encode({ kind: 'append', bytes: Buffer.from('hi') });
     const update = decode(found);
     found.fill('!', 1);
     expect(update).to.deep.equal({ kind: 'append', bytes: Buffer.from('!!') });
   });
 
-  it('refuses what is not canonical, though it could be read', () => {
+  it('rejects malformed and non-canonical encodings', () => {
     const refused: readonly (readonly [string, string])[] = [
       ['', 'too early'],
       ['00', 'update kind 0 is not known'],
@@ -121,7 +121,7 @@ describe('update codec', () => {
     }
   });
 
-  it('reads any bytes as the update that they are the only form of, or refuses them', () => {
+  it('either decodes arbitrary bytes as a canonical update or throws a CodecError', () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
     const mutated = fc
       .tuple(anyUpdate, fc.array(change, { maxLength: 4 }))
