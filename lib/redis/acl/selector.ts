@@ -1,8 +1,9 @@
 /**
- * A set of permissions: commands, and the keys and channels that they may name. A user has one of
- * its own, and further ones in parentheses; a request needs one that allows all of it.
+ * An ACL selector: a set of allowed commands, with the keys and channels that they may access. A
+ * user has a root selector and optionally more in parentheses. A request is allowed only if a
+ * single selector allows all of it.
  *
- * Rules are text of one character for each byte (latin1). Applying one makes a new selector.
+ * Rules are latin1 strings. Applying a rule returns a new selector.
  */
 import { lowerAscii } from '../../base/ascii.ts';
 import type { Catalogue } from './catalogue.ts';
@@ -18,12 +19,15 @@ export interface KeyPattern {
 
 export interface Selector {
   readonly commands: CommandSet;
-  /** It began with all commands, so it is told as those that it lacks. */
+  /**
+   * True if the rules started from `+@all`, in which case the selector is described by listing
+   * exclusions.
+   */
   readonly beganWithAll: boolean;
-  /** By command: the first arguments with which it is allowed all the same. */
+  /** For each otherwise denied command, the first arguments with which it is allowed. */
   readonly firstArguments: ReadonlyMap<string, readonly string[]>;
   readonly newerRules: NewerRules;
-  /** In ascending order. */
+  /** The allowed databases, in ascending order. */
   readonly databases: 'all' | readonly number[];
   readonly keys: 'all' | readonly KeyPattern[];
   readonly channels: 'all' | readonly string[];
@@ -35,7 +39,9 @@ const noExceptions: Pick<Selector, 'firstArguments' | 'newerRules'> = {
 };
 const databaseMax = 2 ** 31 - 1;
 
-/** `allChannels`: the directive acl-pubsub-default says so. */
+/**
+ * Creates a selector that allows no commands or keys. `allChannels` comes from acl-pubsub-default.
+ */
 export function emptySelector({ none }: Catalogue, allChannels: boolean): Selector {
   const commands = { commands: none, beganWithAll: false, ...noExceptions };
   return { ...commands, databases: 'all', keys: [], channels: allChannels ? 'all' : [] };
@@ -67,7 +73,7 @@ const words = new Map<string, Step>([
   ['-@all', noCommands],
 ]);
 
-/** Throws a RuleError. */
+/** Throws an `AclRuleError` if the rule is invalid. */
 export function applyToSelector(selector: Selector, rule: string, catalogue: Catalogue): Selector {
   const lower = lowerAscii(rule);
   const word = words.get(lower);
@@ -113,7 +119,10 @@ function withCommands(selector: Selector, changed: CommandSet, allowed: boolean)
   return { ...selector, commands, firstArguments: new Map(others) };
 }
 
-/** `select|0` of a command without subcommands; undefined: the rule is about a whole command. */
+/**
+ * Splits a first-argument rule such as `select|0`. Returns undefined if there is no argument or the
+ * command has real subcommands.
+ */
 function splitFirstArgument(name: string, catalogue: Catalogue): [string, string] | undefined {
   const at = name.lastIndexOf('|');
   if (at < 0) return undefined;
@@ -171,7 +180,7 @@ function plainGlob(glob: string): string {
   return glob;
 }
 
-/** Spaces and null characters would not survive in a file. */
+/** True if the text contains whitespace or NUL, which an ACL file cannot represent. */
 export function hasSpaces(text: string): boolean {
   return /[\t-\r \0]/.test(text);
 }

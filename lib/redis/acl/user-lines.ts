@@ -1,4 +1,7 @@
-/** The file of users: a line `user NAME rule rule ...` for each. Pure; texts are those of Redis. */
+/**
+ * Parses the ACL file, which has one `user NAME rule rule ...` line per user. Error texts match
+ * Redis.
+ */
 import { trimAscii } from '../../base/ascii.ts';
 import { applyRules, joinSelectors, newRights, type Rights, type RuleTerms } from './rights.ts';
 import { ruleErrors } from './rule-error.ts';
@@ -14,11 +17,11 @@ interface UserLine {
 
 export interface ReadUsers {
   readonly users: ReadonlyMap<string, UserLine>;
-  /** Then nothing of the file counts. */
+  /** If there are any errors, the whole file must be rejected. */
   readonly faults: readonly string[];
 }
 
-/** `text` and `path`, which errors quote, have one character for each byte. */
+/** Both `text` and `path` are latin1 strings. `path` is only quoted in errors. */
 export function readUsers(text: string, path: string, terms: RuleTerms): ReadUsers {
   const users = new Map<string, UserLine>();
   const faults: string[] = [];
@@ -42,7 +45,7 @@ export function readUsers(text: string, path: string, terms: RuleTerms): ReadUse
   return { users, faults };
 }
 
-/** A rule may hold a password, so only one that names an unknown command is shown. */
+/** Rules may contain passwords, so errors quote a rule only if it names an unknown command. */
 function parseRules(
   words: readonly string[],
   terms: RuleTerms,

@@ -1,4 +1,4 @@
-/** Libraries for FUNCTION LOAD: see `host.ts`. */
+/** Implements function libraries for FUNCTION LOAD. The interface is in `host.ts`. */
 import { RedisError } from '../../base/errors.ts';
 import { type Compiled, compile } from './compiler/compile.ts';
 import { globalsWith, sealed, strict } from './globals.ts';
@@ -33,10 +33,16 @@ interface Registered extends LibraryFunction {
   readonly callback: LuaFunction;
 }
 
-/** What a library that is being loaded has registered, by names in lower case; undefined: none. */
+/**
+ * Functions registered by the library being loaded, by lower-case name. Undefined when no library
+ * is loading.
+ */
 let registered: Map<string, Registered> | undefined;
 
-/** The one that a call has come for, as it is spelled there: the others need no second look. */
+/**
+ * The function that FCALL is about to run, as spelled in the library. Other registrations are
+ * skipped because they were validated at load time.
+ */
 let wanted: string | undefined;
 
 function isOther([first]: readonly Value[], name: string): boolean {
@@ -45,7 +51,7 @@ function isOther([first]: readonly Value[], name: string): boolean {
 }
 
 function registerFunction(...args: Value[]): Results {
-  // Redis has no such function once the library is there.
+  // In Redis, `register_function` does not exist after the library has loaded.
   if (registered === undefined) return failCall(undefined);
   if (wanted !== undefined && isOther(args, wanted)) return none;
   const found = args.length === 1 ? fromTable(args[0]) : fromPair(args);
@@ -92,7 +98,7 @@ function fromTable(given: Value): Registered {
 
 type ReadsArgument = (value: Value) => Partial<Registered>;
 
-/** What each named argument says of the function. */
+/** Parsers for the named arguments of `redis.register_function`. */
 const namedArguments: ReadonlyMap<string, ReadsArgument> = new Map<string, ReadsArgument>([
   ['function_name', (value) => ({ name: textOfArgument('function_name', value) })],
   ['description', (value) => ({ description: utf8Of(textOfArgument('description', value)) })],
@@ -123,7 +129,7 @@ function flagsOf(given: Value): ReadonlySet<ScriptFlag> {
   return new Set(scriptFlags.filter((flag) => flags.includes(flag)));
 }
 
-/** Commands are there when the functions run, not before. */
+/** Wraps a `redis` API function so that it is unavailable while a library is loading. */
 function whenLoaded(name: string, value: Value): Value {
   if (typeof value !== 'function' || name in loadingLibrary) return value;
   return (...args) => {
@@ -141,7 +147,7 @@ const globals = globalsWith({
   }),
 });
 
-/** While a library is loaded, its own code sees nothing but this. */
+/** The only globals visible to a library's top-level code. */
 const loadingGlobals = strict({
   redis: strict({
     ...loadingLibrary,
@@ -150,7 +156,10 @@ const loadingGlobals = strict({
   }),
 });
 
-/** Throws a `RedisError`. `checkpoint`: see `ScriptRun`. */
+/**
+ * Compiles a library and registers its functions. Throws a `RedisError` on failure. See `ScriptRun`
+ * for `checkpoint`.
+ */
 export function loadLibrary(source: Buffer, checkpoint: () => void): FunctionLibrary {
   return new LoadedLibrary(source, checkpoint);
 }

@@ -1,4 +1,4 @@
-/** The globals of scripts, which cannot be changed. */
+/** Builds the read-only global environment for scripts. */
 import { single } from './compiler/constants.ts';
 import { base } from './library/base.ts';
 import { bit } from './library/bit.ts';
@@ -33,7 +33,10 @@ const missing = single({
       : fail('Second argument to luaProtectedTableError must be a string or number'),
 });
 
-/** A table that fails where it has no entry, as that of the globals does. */
+/**
+ * Creates a read-only table that raises an error when a missing key is read, like the globals
+ * table.
+ */
 export function strict(entries: Entries): Table {
   const made = sealed(entries);
   made.metatable = sealed(missing);
@@ -57,7 +60,7 @@ const libraries: Entries = {
   table: sealed(table),
 };
 
-/** With `more` beside the libraries; `_G` is the table itself. */
+/** Creates a globals table with the standard libraries, the entries in `extra`, and `_G`. */
 export function globalsWith(more: Entries): Table {
   const globals: Table = strict({
     ...libraries,

@@ -1,17 +1,16 @@
 /**
- * What a script and its host say to each other. The shapes of the replies are those of
- * `redis/resp/reply.ts`, so a command's reply goes into a script, and a script's result out to the
- * client, as they are.
+ * The interface between the Lua engine and its host. Replies have the same shapes as in
+ * `redis/resp/reply.ts`, so command replies and script results need no conversion by the host.
  *
  *   const script = compileScript(source);             // throws a RedisError with Redis' text
  *   const reply = script.run({ keys, argv, seed, call, checkpoint });
  *
- * A run is one synchronous step. It has no clock and no randomness of its own: with the same keys,
- * arguments, seed and replies it does the same again, byte by byte. So a host that lacks something
- * throws out of `call`, fetches it, and runs the script once more from the start.
+ * A run is synchronous and deterministic. It has no clock or randomness of its own, so the same
+ * keys, arguments, seed and replies produce exactly the same behaviour. A host that is missing data
+ * can therefore throw from `call`, fetch the data, and rerun the script from the start.
  */
 
-/** What `call` answers: any `Reply`. */
+/** The result of `call`, which can be any `Reply`. */
 export type CommandReply =
   | number
   | bigint
@@ -30,7 +29,7 @@ export type CommandReply =
   | { readonly kind: 'null-array' | 'none' }
   | readonly CommandReply[];
 
-/** What a script answers. Booleans come only from scripts that called `redis.setresp(3)`. */
+/** The result of a script. Booleans occur only after `redis.setresp(3)`. */
 export type ScriptReply =
   | number
   | bigint
@@ -38,7 +37,9 @@ export type ScriptReply =
   | boolean
   | null
   | { readonly kind: 'simple' | 'verbatim'; readonly text: string }
-  /** `isCounted`: a command has answered it. */
+  /**
+   * `isCounted` means that the error came from a command and is already in the error statistics.
+   */
   | { readonly kind: 'error'; readonly text: string; readonly isCounted?: boolean }
   | { readonly kind: 'double'; readonly value: number }
   | { readonly kind: 'map'; readonly entries: readonly (readonly [ScriptReply, ScriptReply])[] }
@@ -46,34 +47,37 @@ export type ScriptReply =
   | readonly ScriptReply[];
 
 /**
- * One run. Whatever these functions throw ends the script there and then and comes out of `run`
- * unchanged: no `pcall` of the script sees it.
+ * The inputs and host callbacks for one script execution. An exception from a callback aborts the
+ * script and propagates from `run` unchanged; the script cannot catch it with `pcall`.
  */
 export interface ScriptRun {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
   /**
-   * For `math.random`: an integer from 0 to 2^48 - 1, the same whenever the run is repeated. It is
-   * read once at most.
+   * Seed for `math.random`, from 0 to 2^48 - 1. It must be the same when the run is retried, and is
+   * read at most once.
    */
   readonly seed: number;
   /**
-   * One command, of one argument at least. What fails for the script to see (and to catch) is a
-   * reply of the kind 'error'; its text is shown as it is. The arguments are the host's to keep,
-   * but not to change.
+   * Executes a command; `args` is never empty. Errors that the script should be able to catch must
+   * be returned as 'error' replies, whose text is passed on verbatim. The host may retain the
+   * arguments but must not modify them.
    */
   call(args: Buffer[]): CommandReply;
   /**
-   * Asked again and again while the script runs, at the latest after some milliseconds or 64 MB of
-   * new memory: may it go on? The place to look at the clock and the heap, and to throw. A short
-   * script ends before it is asked.
+   * Called periodically, at least every few milliseconds or 64 MB of allocation. The host should
+   * check its time and memory limits here and throw to abort. Short scripts finish before the first
+   * call.
    */
   checkpoint(): void;
-  /** The script has run out of stack or memory, and has not caught this error. */
+  /** Called when the script fails with an uncaught stack overflow or out-of-memory error. */
   exhausted?(text: string): void;
-  /** `redis.log`, with levels from 0 (debug) to 3 (warning). */
+  /** Implements `redis.log`, with levels from 0 (debug) to 3 (warning). */
   log?(level: number, message: string): void;
-  /** `redis.acl_check_cmd`; undefined: there is no such command. Without it all are allowed. */
+  /**
+   * Implements `redis.acl_check_cmd` and returns undefined for an unknown command. If omitted, all
+   * commands are allowed.
+   */
   mayCall?(args: Buffer[]): boolean | undefined;
 }
 
@@ -86,13 +90,13 @@ export const scriptFlags = [
 ] as const;
 export type ScriptFlag = (typeof scriptFlags)[number];
 
-/** A script for EVAL. */
+/** A compiled EVAL script. */
 export interface Script {
-  /** The SHA1 of the whole source, in lower case. */
+  /** SHA-1 of the complete source, in lower-case hex. */
   readonly sha1: string;
-  /** From its first line, `#!lua flags=...`; undefined: it has no such line. */
+  /** Flags from the `#!lua flags=...` line, or undefined if there is no shebang. */
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
-  /** An error of the script is a reply of the kind 'error'. */
+  /** Runs the script. Script errors are returned as 'error' replies. */
   run(run: ScriptRun): ScriptReply;
 }
 
@@ -103,13 +107,13 @@ export interface LibraryFunction {
 }
 
 /**
- * A library for FUNCTION LOAD. Its functions keep nothing from one call to the next: every run
- * begins with the library as it was loaded.
+ * A library created by FUNCTION LOAD. No state persists between calls: every run starts from the
+ * freshly loaded library.
  */
 export interface FunctionLibrary {
   readonly name: string;
-  /** By their names in lower case: FCALL takes any. */
+  /** Keyed by lower-case name, because FCALL is case-insensitive. */
   readonly functions: ReadonlyMap<string, LibraryFunction>;
-  /** `name`: in lower case. */
+  /** Runs a function. `name` must be in lower case. */
   run(name: string, run: ScriptRun): ScriptReply;
 }

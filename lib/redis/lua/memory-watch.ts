@@ -1,11 +1,13 @@
 /**
- * How much memory a script takes, for a host's `checkpoint`. Only the whole process can be
- * measured: what it has more than when the watch began counts as the script's, garbage included.
+ * Estimates a script's memory usage for the host's `checkpoint`. Only the whole process can be
+ * measured, so all growth since monitoring began is attributed to the script, including garbage.
  */
 
-/** Far below what V8 gives a process, after which it would end. */
+/** Well below V8's heap limit, at which the process would crash. */
 export const scriptBytesMax = 1024 ** 3;
-/** To measure takes longer than the script needs from one question to the next. */
+/**
+ * A measurement takes longer than the script runs between checkpoints, so only some checks measure.
+ */
 const questionsPerLook = 4;
 
 export class MemoryWatch {

@@ -1,4 +1,4 @@
-/** The library `redis`: commands, and what belongs to them. */
+/** The `redis` library that scripts use to call commands. */
 import { doubleText } from '../../base/double-text.ts';
 import { single } from './compiler/constants.ts';
 import type { CommandReply } from './host.ts';
@@ -13,11 +13,11 @@ import { isText, toNumber } from './values/numbers.ts';
 import type { Table } from './values/value.ts';
 import { LuaError, none, type Results, type Value } from './values/value.ts';
 
-/** All arguments of one command together. */
+/** Maximum total size of one command's arguments. */
 const commandBytesMax = 4 * stringBytesMax;
 const bytesMax = 32;
 
-/** An error as commands answer it, which scripts see as a table. */
+/** Raises a command-style error, which scripts see as an `{err = ...}` table. */
 export function refuse(message: string): never {
   throw new LuaError(tagged('err', `ERR ${message}`));
 }
@@ -56,7 +56,10 @@ function isError(reply: CommandReply): boolean {
   return typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'error';
 }
 
-/** An error begins with a code: its first word, or ERR if it has one word alone. */
+/**
+ * Normalizes an error message. The first word is the error code, so a one-word message gets the
+ * prefix ERR.
+ */
 function errorText(message: string): string {
   spendBytes(message.length);
   let end = message.length;
@@ -92,7 +95,7 @@ function setresp(...args: Value[]): Results {
   return none;
 }
 
-/** Every write of a script is replicated, whatever it says. */
+/** Validates the flags and ignores them: script writes are always replicated. */
 function setReplication(...args: Value[]): Results {
   if (args.length !== 1) refuse('redis.set_repl() requires two arguments.');
   const flags = Math.trunc(toNumber(args[0]) ?? 0);
@@ -110,7 +113,7 @@ function mayCall(...args: Value[]): boolean {
   return allowed ?? refuse('Invalid command passed to redis.acl_check_cmd()');
 }
 
-/** What function libraries have of it while they are loaded, too. */
+/** The subset of the `redis` library that is also available while a function library is loading. */
 export const loadingLibrary = {
   log,
   LOG_DEBUG: 0,

@@ -1,4 +1,4 @@
-/** Replies of commands as Lua values, and Lua values as the reply of a script. */
+/** Converts command replies to Lua values, and Lua values to script replies. */
 import { isBytes } from '../../base/bytes.ts';
 import { decimalText, doubleText } from '../../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
@@ -12,17 +12,23 @@ import type { Value } from './values/value.ts';
 import { LuaError, Table } from './values/value.ts';
 
 const wordsPerLevel = 80;
-/** As Redis marks what a command has answered, so that INFO counts it once. */
+/**
+ * As in Redis, this field marks errors that came from a command, so that INFO counts them only
+ * once.
+ */
 const countedMark = 'ignore_error_stats_update';
 
-/** A table with one field: `{err = ...}`. */
+/** Creates a table with a single field, such as `{err = ...}`. */
 export function tagged(name: string, value: Value): Table {
   const table = new Table();
   table.set(name, value);
   return table;
 }
 
-/** With `protocol` 2 a script gets what a client that speaks RESP2 gets. */
+/**
+ * Converts a command reply to a Lua value. With `protocol` 2, the script sees the RESP2 form of the
+ * reply.
+ */
 export function toValue(reply: CommandReply, protocol: 2 | 3): Value {
   if (typeof reply === 'number') return reply;
   if (reply === null) return protocol === 3 ? undefined : false;
@@ -37,7 +43,7 @@ export function toValue(reply: CommandReply, protocol: 2 | 3): Value {
   return Table.filled(reply.map((item) => toValue(item, protocol)));
 }
 
-/** Text of the host is UTF-8 to scripts. */
+/** Encodes a JavaScript string as a UTF-8 Lua string. */
 function bytesOf(text: string): string {
   return textFrom(Buffer.from(text));
 }
@@ -84,7 +90,7 @@ function countedError(text: string): Table {
   return error;
 }
 
-/** `value`: what the script has answered, or thrown. */
+/** Builds an error reply from the value that the script returned or raised. */
 export function errorOf(value: Value, text: string): ScriptReply {
   const isCounted = value instanceof Table && value.field(countedMark) === true;
   return isCounted ? { kind: 'error', text, isCounted } : { kind: 'error', text };
@@ -113,10 +119,12 @@ function setToValue(items: readonly CommandReply[], protocol: 2 | 3): Value {
   return tagged('set', set);
 }
 
-/** What one script may answer: the bytes of all its strings together. */
+/** Maximum total size of all strings in a script's reply. */
 const replyBytesMax = 4 * stringBytesMax;
 
-/** `protocol`: what the script chose by `redis.setresp`. */
+/**
+ * Converts a script's result to a reply. `protocol` is the version selected with `redis.setresp`.
+ */
 export class ReplyMaker {
   readonly #protocol: 2 | 3;
   #bytes = 0;
@@ -139,7 +147,7 @@ export class ReplyMaker {
     }
   }
 
-  /** As C has it, up to a zero. */
+  /** Converts a status or error line, truncating it at the first NUL byte as Redis does. */
   #line(text: string): string {
     return this.#bulk(untilZero(text)).toString();
   }
@@ -151,7 +159,10 @@ export class ReplyMaker {
     return bytesFrom(text);
   }
 
-  /** Fields with these names make a table another kind of reply; else it is a list up to a nil. */
+  /**
+   * A table becomes an array that ends at the first nil, unless a field such as `err`, `ok` or
+   * `map` selects another reply type.
+   */
   #table(table: Table): ScriptReply {
     step();
     enter(wordsPerLevel, 'reached lua stack limit');
@@ -199,13 +210,13 @@ export class ReplyMaker {
   }
 }
 
-/** As C casts a double to `long long`. */
+/** Emulates a C cast from double to `long long`. */
 function integer(value: number): number | bigint {
   if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return Math.trunc(value) + 0;
   return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n);
 }
 
-/** Lines of a reply are text to the host. */
+/** Decodes a Lua byte string as UTF-8. */
 export function utf8Of(bytes: string): string {
   return bytesFrom(bytes).toString();
 }

@@ -1,4 +1,4 @@
-/** One run, from the inputs of the host to the reply of the script. */
+/** Executes a compiled script and converts its result or error to a reply. */
 import type { ScriptReply, ScriptRun } from './host.ts';
 import { resetJson } from './library/json.ts';
 import { errorOf, ReplyMaker, utf8Of } from './replies.ts';
@@ -11,14 +11,14 @@ import { isText, textOf } from './values/numbers.ts';
 import type { LuaError } from './values/value.ts';
 import { first, type Results, Table, type Value } from './values/value.ts';
 
-/** By the text, because a script may catch such an error and raise it again. */
+/** These errors are recognized by their text, because a script may catch and re-raise them. */
 const exhausted = /(?:^|: )(?:not enough memory|(?:C )?stack overflow)$/;
 
 export function fromBytes(list: readonly Buffer[]): Value[] {
   return list.map((bytes) => textFrom(bytes));
 }
 
-/** `name`: what messages call the script. */
+/** `name` identifies the script in error messages. */
 export function evaluate(
   chunk: Chunk,
   name: string,
@@ -41,7 +41,7 @@ export function evaluate(
   }
 }
 
-/** An uncaught error as clients see it, without its place. */
+/** Formats an uncaught error for the client, without its source location. */
 export function messageOf({ value }: LuaError): string {
   if (!(value instanceof Table)) return `ERR ${isText(value) ? textOf(value) : shown(value)}`;
   const message = value.field('err');

@@ -1,4 +1,4 @@
-/** Scripts for EVAL: see `host.ts`. */
+/** Implements EVAL scripts. The interface is in `host.ts`. */
 import { RedisError } from '../../base/errors.ts';
 import { compile } from './compiler/compile.ts';
 import { globalsWith } from './globals.ts';
@@ -12,7 +12,7 @@ import { Table } from './values/value.ts';
 
 const globals = globalsWith({ KEYS: new Table(), ARGV: new Table() });
 
-/** Throws a `RedisError` that says what is wrong with the source. */
+/** Throws a `RedisError` if the source or its shebang is invalid. */
 export function compileScript(source: Buffer): Script {
   return new EvalScript(source);
 }

@@ -1,9 +1,9 @@
-/** What the library `redis` knows of the run in progress. */
+/** State of the currently running script, used by the `redis` library. */
 import type { ScriptRun } from './host.ts';
 
 export interface Session {
   readonly run: ScriptRun;
-  /** What `redis.setresp` chose. */
+  /** The RESP version selected with `redis.setresp`. */
   protocol: 2 | 3;
 }
 

@@ -1,4 +1,4 @@
-/** The first line of a source, if it begins with `#!`. */
+/** Parses the `#!` line of scripts and function libraries. */
 import { RedisError } from '../../base/errors.ts';
 import { splitInline } from '../resp/inline.ts';
 import { type ScriptFlag, scriptFlags } from './host.ts';
@@ -6,11 +6,11 @@ import { type ScriptFlag, scriptFlags } from './host.ts';
 interface Shebang {
   readonly engine: string;
   readonly options: readonly string[];
-  /** What follows, with an empty first line: lines keep their numbers. */
+  /** The source with the shebang line blanked, which preserves line numbers. */
   readonly body: string;
 }
 
-/** `invalid`: the error if the line has no end, or a quote in it. */
+/** Throws the error text `invalid` if the line is unterminated or has an unbalanced quote. */
 function shebangOf(source: string, invalid: string): Shebang | undefined {
   if (!source.startsWith('#!')) return undefined;
   const end = source.indexOf('\n');
@@ -24,7 +24,7 @@ function isScriptFlag(name: unknown): name is ScriptFlag {
   return scriptFlags.some((flag) => flag === name);
 }
 
-/** `#!lua flags=no-writes,allow-stale` */
+/** Parses a script's shebang, such as `#!lua flags=no-writes,allow-stale`. */
 export function scriptShebang(source: string): {
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   readonly body: string;
@@ -50,13 +50,13 @@ export function scriptShebang(source: string): {
   return { flags, body: shebang.body };
 }
 
-/** Names of libraries and of their functions. */
+/** Matches valid library and function names. */
 export const namePattern = /^\w+$/;
 export const badName =
   'Library names can only contain letters, numbers, or underscores(_) and must be at least one ' +
   'character long';
 
-/** `#!lua name=mylib` */
+/** Parses a library's shebang, such as `#!lua name=mylib`. */
 export function libraryShebang(source: string): { readonly name: string; readonly body: string } {
   const { engine, options, body } = shebangOf(source, 'ERR Invalid library metadata') ?? missing();
   let name: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * The CRC-64 of Redis (the polynomial of Jones, bits reversed, without a final turn), in two halves
- * of 32 bits, because a BigInt for each byte would be a hundred times slower.
+ * The CRC-64 used by Redis (Jones polynomial, reflected, no final XOR). It is computed in two
+ * 32-bit halves, because a BigInt operation per byte would be a hundred times slower.
  */
 const polynomialHigh = 0x95ac9329;
 const polynomialLow = 0xac4bc9b5;
@@ -23,7 +23,7 @@ for (let byte = 0; byte < 256; byte += 1) {
   lows[byte] = low;
 }
 
-/** The checksum of bytes that come piece by piece. */
+/** Computes a CRC-64 incrementally. */
 export class Crc64 {
   #high = 0;
   #low = 0;
@@ -41,7 +41,7 @@ export class Crc64 {
     return this;
   }
 
-  /** The 8 bytes that end a dump. */
+  /** Returns the checksum as the 8 little-endian bytes that end an RDB file or DUMP payload. */
   done(): Buffer {
     const crc = Buffer.alloc(8);
     crc.writeUInt32LE(this.#low >>> 0, 0);
@@ -50,7 +50,7 @@ export class Crc64 {
   }
 }
 
-/** The checksum of bytes[0 .. end), as the 8 bytes that end a dump. */
+/** Returns the checksum of bytes[0 .. end) as 8 little-endian bytes. */
 export function crc64Of(bytes: Buffer, end?: number): Buffer {
   return new Crc64().add(bytes, end).done();
 }

@@ -1,17 +1,17 @@
 /**
- * The file in which Redis keeps all its data (dump.rdb):
+ * Reads and writes RDB files (dump.rdb):
  *
  *   "REDIS" version (4 digits), or "VALKEY" version (3 digits)
- *   | parts | 255 | CRC-64 of all before, or zeros
+ *   | parts | 255 | CRC-64 of all preceding bytes, or zeros
  *
- * Each part begins with a byte that says what it is. Those that count here:
+ * Each part starts with an opcode. The main ones are:
  *
- *   245 source                          a library of functions
- *   254 database                        to which the keys behind it belong
- *   252 i64 ms, 253 i32 seconds         when the next key expires
+ *   245 source                          a function library
+ *   254 database                        selects the database for the following keys
+ *   252 i64 ms, 253 i32 seconds         expiry time of the next key
  *   a type (dump.ts) | key | value
  *
- * Written is the version of Redis 7.0; read are those of dump.ts.
+ * Files are written in the Redis 7.0 format. See dump.ts for the versions that can be read.
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes, u48Max } from '../../base/bytes.ts';
@@ -36,14 +36,14 @@ import { RdbWriter } from './rdb-writer.ts';
 
 const magic = 'REDIS';
 const headPattern = /^(?:REDIS\d|VALKEY)(\d{3})$/;
-/** The magic word and the version. */
+/** Size of the magic string and the version. */
 export const headBytes = magic.length + 4;
 const crcBytes = 8;
-/** Since this version a file ends with a checksum. */
+/** The first RDB version that ends with a checksum. */
 const checksumSince = 5;
 
 const codes = {
-  /** Below are the types of values. */
+  /** Lower codes are value types. */
   lowest: 240,
   slotInfo: 244,
   prereleaseLibrary: 246,
@@ -58,15 +58,15 @@ const codes = {
   end: 255,
 } as const;
 
-/** The first fact in a file that this server has written. */
+/** Name of the first AUX field in files written by this server. */
 const ownFact = 'redynamo';
 
 export interface DumpedKey {
   readonly db: number;
   readonly key: Buffer;
-  /** Wall clock; 0: never. */
+  /** Expiry time in Unix milliseconds, or 0 for no expiry. */
   readonly expireAtMs: number;
-  /** As DUMP answers it. */
+  /** The value as a DUMP payload. */
   readonly dump: Buffer;
 }
 
@@ -77,17 +77,17 @@ export interface UnsupportedKey extends Omit<DumpedKey, 'dump'> {
 export type DumpPart =
   | DumpedKey
   | UnsupportedKey
-  /** A library of functions, as FUNCTION DUMP answers it. */
+  /** A function library, as a FUNCTION DUMP payload. */
   | { readonly library: Buffer }
   /** Describes data that is not a key and is not loaded. */
   | { readonly ignored: string };
 
-/** Makes the bytes of a file, piece by piece. */
+/** Encodes an RDB file incrementally. */
 export class DumpFileWriter {
   readonly #crc = new Crc64();
   #db: number | undefined;
 
-  /** The beginning; `savedAtMs`: wall clock. */
+  /** Returns the file header and AUX fields. `savedAtMs` is in Unix milliseconds. */
   head(productVersion: string, savedAtMs: number): Buffer {
     const facts = [
       [ownFact, productVersion],
@@ -102,7 +102,7 @@ export class DumpFileWriter {
     return this.#summed(writer.done());
   }
 
-  /** `dump`: of all libraries. */
+  /** Encodes all function libraries, given their FUNCTION DUMP payload. */
   libraries(dump: Buffer): Buffer {
     return this.#summed(dump.subarray(0, dump.length - footerBytes));
   }
@@ -127,12 +127,12 @@ export class DumpFileWriter {
   }
 }
 
-/** Whether a file with this beginning holds data of Redis. */
+/** True if the bytes start with an RDB header. */
 export function isDumpFile(head: Buffer): boolean {
   return headPattern.test(head.toString('latin1', 0, headBytes));
 }
 
-/** Whether it was written by this server. */
+/** True if the RDB file that starts with these bytes was written by this server. */
 export function isOwnFile(head: Buffer): boolean {
   const fact = Buffer.concat([Buffer.of(codes.fact, ownFact.length), Buffer.from(ownFact)]);
   return head.subarray(headBytes, headBytes + fact.length).equals(fact);
@@ -154,21 +154,21 @@ export function createdAtMs(head: Buffer): number | undefined {
 }
 
 function versionIn(head: Buffer): number {
-  if (!isDumpFile(head)) throw new CodecError('the file is no dump of Redis or Valkey');
+  if (!isDumpFile(head)) throw new CodecError('the file is not a Redis or Valkey dump');
   const found = Number(/\d+$/.exec(head.toString('latin1'))?.[0]);
   if (!isReadable(found)) {
-    throw new CodecError(`the file has version ${found}, which is not known here`);
+    throw new CodecError(`the file has unsupported RDB version ${found}`);
   }
   return found;
 }
 
-/** What is known of the next key before it comes. */
+/** The database and expiry time that apply to the next key. */
 type Coming = Pick<DumpedKey, 'db' | 'expireAtMs'>;
 
 const atStart: Coming = { db: 0, expireAtMs: 0 };
 
 interface Step {
-  /** undefined: the file is over. */
+  /** Undefined once the end marker has been read. */
   readonly next: Coming | undefined;
   readonly part?: DumpPart | undefined;
 }
@@ -205,7 +205,7 @@ function readPart(reader: RdbReader, next: Coming, rdbVersion: number): Step {
       skipKeyMetadata(reader);
       return { next, part: { ignored: 'module metadata attached to keys' } };
     default:
-      if (code >= codes.lowest) throw reader.error(`has a part of the unknown kind ${code}`);
+      if (code >= codes.lowest) throw reader.error(`has an unknown opcode ${code}`);
       return { next: { ...next, expireAtMs: 0 }, part: readKey(reader, code, next, rdbVersion) };
   }
 }
@@ -229,7 +229,7 @@ function skipSlotImport(reader: RdbReader): void {
   for (let bounds = 2 * reader.count(); bounds > 0; bounds -= 1) reader.length();
 }
 
-/** Facts about the writer, and what helps Redis only. */
+/** Opcodes that are skipped: AUX fields, and sizing and eviction hints that only Redis uses. */
 const skippers: { readonly [code: number]: (reader: RdbReader) => void } = {
   [codes.fact]: (reader) => void [reader.string(), reader.string()],
   [codes.sizes]: (reader) => void [reader.length(), reader.length()],
@@ -260,14 +260,16 @@ function readKey(
     if (error instanceof UnsupportedValue)
       return { db, key, expireAtMs, unsupportedType: error.type };
     if (!(error instanceof CodecError)) throw error;
-    throw new CodecError(`the value of ${JSON.stringify(key.toString())}: ${error.message}`);
+    throw new CodecError(
+      `cannot read the value of ${JSON.stringify(key.toString())}: ${error.message}`,
+    );
   }
 }
 
-/** A longer part is taken for damage. */
+/** A larger part is treated as corruption. */
 const partBytesMax = 2 ** 30;
 
-/** The bytes at hand end within a part. */
+/** Thrown internally when the buffered input ends in the middle of a part. */
 class Short extends Error {}
 
 class PartReader extends RdbReader {
@@ -277,9 +279,9 @@ class PartReader extends RdbReader {
 }
 
 /**
- * Takes a file piece by piece, and hands out the parts that are whole. Whatever is wrong with the
- * file is a CodecError, which may come behind some parts: read it to the end before anything is
- * done with them.
+ * A streaming RDB parser that yields each part once it is complete. A malformed file raises a
+ * CodecError, possibly after some parts were yielded, so validate the whole file before applying
+ * any of them.
  */
 export class DumpFileReader {
   readonly #crc = new Crc64();
@@ -287,7 +289,10 @@ export class DumpFileReader {
   #at = 0;
   #more: Buffer[] = [];
   #moreBytes = 0;
-  /** Fewer are of no use: a long value is not to be read again with each piece. */
+  /**
+   * Number of bytes to buffer before parsing again, so that a large value is not reparsed for every
+   * piece.
+   */
   #wantedBytes = headBytes;
   #version: number | undefined;
   #next: Coming | undefined = atStart;
@@ -307,12 +312,12 @@ export class DumpFileReader {
   /** Call after the last piece, or once `isComplete`. Returns the bytes that follow the dump. */
   *finish(): Generator<DumpPart, Buffer> {
     yield* this.#parts();
-    if (this.#next !== undefined) throw new CodecError('the file ends too early');
+    if (this.#next !== undefined) throw new CodecError('the file is truncated');
     const rest = this.#held.subarray(this.#at);
     if ((this.#version ?? 0) < checksumSince) return rest;
     const sum = rest.subarray(0, crcBytes);
     if (!sum.equals(Buffer.alloc(crcBytes)) && !sum.equals(this.#crc.done())) {
-      throw new CodecError('the file is damaged: its checksum is wrong');
+      throw new CodecError('the file is corrupt: checksum mismatch');
     }
     return rest.subarray(crcBytes);
   }
@@ -337,7 +342,7 @@ export class DumpFileReader {
     return { next };
   }
 
-  /** undefined: there is not enough yet. */
+  /** Returns undefined if more input is needed. */
   #read<T>(read: (reader: RdbReader) => T): T | undefined {
     const reader = new PartReader(this.#held, this.#held.length, this.#at);
     try {
@@ -349,7 +354,8 @@ export class DumpFileReader {
       if (!(error instanceof Short)) throw error;
     }
     const leftBytes = this.#held.length - this.#at;
-    if (leftBytes > partBytesMax) throw new CodecError('the file has a value above 1 GB');
+    if (leftBytes > partBytesMax)
+      throw new CodecError('the file contains a value larger than 1 GB');
     this.#wantedBytes = 2 * leftBytes;
     return undefined;
   }

@@ -1,13 +1,13 @@
 /**
- * The answer of DUMP, and what RESTORE takes:
+ * The payload format of DUMP and RESTORE:
  *
- *   u8 type | value | u16 version | CRC-64 of all before     (little-endian)
+ *   u8 type | value | u16 version | CRC-64 of all preceding bytes     (little-endian)
  *
- * That of FUNCTION DUMP has the source of each library behind a type of its own.
+ * A FUNCTION DUMP payload contains the source of each library, preceded by a dedicated type code.
  *
- * Written is the plainest form of each type, which every Redis since 4 reads; streams have that of
- * 7.0. Read is every encoding of Redis 2.4 to 8.8 and of Valkey to 9.1, except those of modules, of
- * arrays and of fields that expire. Whatever is wrong with a value is a CodecError.
+ * Values are written in the simplest encoding of each type, which Redis 4 and later can read;
+ * streams use the 7.0 encoding. All encodings of Redis 2.4 to 8.8 and Valkey up to 9.1 can be read,
+ * except for modules, arrays and hash fields with an expiry. A malformed value raises a CodecError.
  */
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
@@ -27,12 +27,12 @@ import { RdbWriter } from './rdb-writer.ts';
 import { readStream, writeStream } from './streams.ts';
 import type { RdbValue } from './value.ts';
 
-/** The version that Redis 7.0 writes. */
+/** The RDB version that Redis 7.0 writes. */
 export const version = 10;
-/** The latest versions of Redis and of Valkey, which began anew at 80. */
+/** The newest supported RDB versions. Valkey started its own numbering at 80. */
 const redisMax = 14;
 export const valkeyVersion = 80;
-/** The version and the checksum. */
+/** Size of the version and checksum at the end of a payload. */
 export const footerBytes = 10;
 
 const codes = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, stream: 19 } as const;
@@ -44,7 +44,7 @@ export const keyMetadataCode = 243;
 /** A collection without elements. Redis skips these in a file and rejects them in RESTORE. */
 export class EmptyValue extends CodecError {}
 
-/** `goesOn`: called with each step. */
+/** Encodes a value as a DUMP payload, calling `heartbeat` regularly. */
 export function dumped(value: RdbValue, goesOn: () => void = nothing): Buffer {
   const writer = new RdbWriter().byte(codes[value.type]);
   writer.goesOn = goesOn;
@@ -58,7 +58,7 @@ export function dumpedLibraries(sources: readonly Buffer[]): Buffer {
   return sealed(writer);
 }
 
-/** As DUMP answers it, from the type and the value of a key. */
+/** Completes a DUMP payload by appending the version and checksum. */
 export function sealed(writer: RdbWriter): Buffer {
   writer.fill(2, (target, at) => target.writeUInt16LE(version, at));
   const body = writer.done();
@@ -91,19 +91,22 @@ function writeValue(writer: RdbWriter, value: RdbValue): void {
   }
 }
 
-/** Whether the types that are known here are the same in this version. */
+/** True if the value encodings of this RDB version are supported. */
 export function isReadable(found: number): boolean {
   return found <= redisMax || found === valkeyVersion;
 }
 
-/** Whether these bytes were written by DUMP, in a version that can be read, and are whole. */
+/** True if the bytes are a DUMP payload with a supported version and a valid checksum. */
 export function isDump(bytes: Buffer): boolean {
   const end = bytes.length - footerBytes;
   if (end < 0 || !isReadable(bytes.readUInt16LE(end))) return false;
   return crc64Of(bytes, end + 2).equals(bytes.subarray(end + 2));
 }
 
-/** Strings of the value may be views of `bytes`. `goesOn`: called with each step. */
+/**
+ * Decodes a DUMP payload, calling `heartbeat` regularly. Strings in the result may be views into
+ * `bytes`.
+ */
 export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue {
   const reader = new RdbReader(bytes, bytes.length - footerBytes);
   reader.goesOn = goesOn;
@@ -120,7 +123,10 @@ export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue 
 /** The last type that Redis and Valkey encode in the same way. */
 export const sharedTypeMax = 21;
 
-/** `code`: its type; `rdbVersion`: the version of the file or payload. */
+/**
+ * Reads a value with the type code `code`. `rdbVersion` is the version of the enclosing file or
+ * payload.
+ */
 export function readValue(reader: RdbReader, code: number, rdbVersion: number): RdbValue {
   const isValkeyType = rdbVersion === valkeyVersion && code > sharedTypeMax;
   const read = (isValkeyType ? valkeyReaders : readers)[code];
@@ -128,7 +134,7 @@ export function readValue(reader: RdbReader, code: number, rdbVersion: number): 
   return read(reader);
 }
 
-/** The sources may be views of `bytes`. */
+/** Decodes a FUNCTION DUMP payload. The returned sources may be views into `bytes`. */
 export function restoredLibraries(bytes: Buffer): readonly Buffer[] {
   const reader = new RdbReader(bytes, bytes.length - footerBytes);
   const sources: Buffer[] = [];
@@ -200,10 +206,10 @@ function quicklist(reader: RdbReader, node: () => readonly Buffer[]): RdbValue {
   return list(reader, items);
 }
 
-/** One long item, or a listpack. */
+/** Reads a quicklist node, which is either a single large item or a listpack. */
 function readNode(reader: RdbReader): readonly Buffer[] {
   const kind = reader.length();
-  if (kind !== 1 && kind !== 2) throw reader.error('has a list node of an unknown kind');
+  if (kind !== 1 && kind !== 2) throw reader.error('has an unknown quicklist node type');
   return kind === 1 ? [reader.string()] : readListpack(reader.string());
 }
 
@@ -234,7 +240,7 @@ function sortedSet(reader: RdbReader, flat: readonly string[]): RdbValue {
 
 function sortedSetOf(reader: RdbReader, members: readonly (readonly [string, number])[]) {
   if (members.some(([, score]) => Number.isNaN(score))) {
-    throw reader.error('has a score that is no number');
+    throw reader.error('has a score that is not a number');
   }
   const names = members.map(([member]) => member);
   return { type: 'sortedSet', members: distinct(reader, some(reader, members), names) } as const;
@@ -257,7 +263,7 @@ function pairs(
   return found;
 }
 
-/** A key without elements is no key. */
+/** Rejects an empty collection, which cannot exist as a key. */
 function some<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
   if (elements.length === 0) throw new EmptyValue(reader.error('has no elements').message);
   return elements;
@@ -273,6 +279,6 @@ function distinct<T>(
     reader.goesOn();
     seen.add(name);
   }
-  if (seen.size < names.length) throw reader.error('has an element twice');
+  if (seen.size < names.length) throw reader.error('has a duplicate element');
   return elements;
 }

@@ -3,7 +3,10 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { backwardsBytes } from './packed-lists.ts';
 
 const headerBytes = 6;
-/** The count of a longer one has to be found by walking. */
+/**
+ * The header's count saturates at this value. Longer listpacks must be scanned to count their
+ * elements.
+ */
 const countMax = 0xffff;
 const usualBytes = 4096;
 
@@ -43,7 +46,10 @@ export class ListpackWriter {
     return bytes;
   }
 
-  /** The length of the element, seven bits a byte, so that it is read from the last byte on. */
+  /**
+   * Ends an element with its length, in seven bits per byte, encoded so that it can be read
+   * backwards.
+   */
   #ended(start: number): this {
     const length = this.#writer.length - start;
     const bytes = backwardsBytes(length);

@@ -1,7 +1,6 @@
 /**
- * The compact encodings in which Redis keeps short collections, read from dumps: lists of strings
- * and integers, one behind the other (listpack, and its predecessors ziplist and zipmap), and
- * sorted integers (intset). Integers are read as their decimal text.
+ * Decoders for the compact encodings that Redis uses for small collections: listpack, its
+ * predecessors ziplist and zipmap, and intset. Integers are returned as decimal text.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
@@ -9,12 +8,15 @@ import { mapKey } from '../../base/bytes.ts';
 const end = 0xff;
 
 /**
+ * Decodes a listpack:
+ *
  *   u32 bytes | u16 elements | element ... | ff
- *   element   encoding with length or value | its own length, to be walked backwards
+ *   element   encoding with length or value | element length, for backward traversal
  */
 export function readListpack(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a listpack', bytes);
-  if (littleEndian(reader, 4) !== bytes.length) throw reader.error('has another length');
+  if (littleEndian(reader, 4) !== bytes.length)
+    throw reader.error('does not match its declared length');
   reader.bytes(2);
   const elements: Buffer[] = [];
   for (let first = reader.byte(); first !== end; first = reader.byte()) {
@@ -53,11 +55,11 @@ function listpackElement(reader: ByteReader, first: number): Buffer {
     case 0xf4:
       return integer(reader, 8);
     default:
-      throw reader.error(`has an element of the unknown kind ${first}`);
+      throw reader.error(`has an element with unknown encoding ${first}`);
   }
 }
 
-/** How many bytes the length of an element takes behind it. */
+/** Returns the size of the length field that follows a listpack element. */
 export function backwardsBytes(length: number): number {
   if (length < 128) return 1;
   if (length < 16_383) return 2;
@@ -66,12 +68,15 @@ export function backwardsBytes(length: number): number {
 }
 
 /**
+ * Decodes a ziplist:
+ *
  *   u32 bytes | u32 offset of the last element | u16 elements | element ... | ff
- *   element   length of the one before (1 or 5) | encoding with length | bytes
+ *   element   length of the previous element (1 or 5) | encoding with length | bytes
  */
 export function readZiplist(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a ziplist', bytes);
-  if (littleEndian(reader, 4) !== bytes.length) throw reader.error('has another length');
+  if (littleEndian(reader, 4) !== bytes.length)
+    throw reader.error('does not match its declared length');
   reader.bytes(6);
   const elements: Buffer[] = [];
   for (let before = reader.byte(); before !== end; before = reader.byte()) {
@@ -100,11 +105,15 @@ function ziplistElement(reader: ByteReader, first: number): Buffer {
     case 0xfe:
       return integer(reader, 1);
     default:
-      throw reader.error(`has an element of the unknown kind ${first}`);
+      throw reader.error(`has an element with unknown encoding ${first}`);
   }
 }
 
-/** u8 fields | (length, field, length, u8 unused bytes, value, unused bytes) ... | ff */
+/**
+ * Decodes a zipmap:
+ *
+ *   u8 fields | (length, field, length, u8 padding size, value, padding) ... | ff
+ */
 export function readZipmap(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a zipmap', bytes);
   reader.byte();
@@ -121,24 +130,24 @@ export function readZipmap(bytes: Buffer): readonly Buffer[] {
   return elements;
 }
 
-/** u32 bytes of one | u32 count | integers */
+/** Decodes an intset: u32 integer width | u32 count | integers. */
 export function readIntset(bytes: Buffer): readonly string[] {
   const reader = new ByteReader('an intset', bytes);
   const size = littleEndian(reader, 4);
   const count = littleEndian(reader, 4);
-  if (size !== 2 && size !== 4 && size !== 8) throw reader.error('has integers of another size');
+  if (size !== 2 && size !== 4 && size !== 8) throw reader.error('has an invalid integer width');
   reader.need(size * count);
   const members = Array.from({ length: count }, () => mapKey(integer(reader, size)));
   reader.finish();
   return members;
 }
 
-/** Unsigned, up to 6 bytes. */
+/** Reads an unsigned little-endian integer of up to 6 bytes. */
 function littleEndian(reader: ByteReader, size: number): number {
   return reader.bytes(size).readUIntLE(0, size);
 }
 
-/** A signed integer as its text. */
+/** Reads a signed little-endian integer and returns it as decimal text. */
 export function integer(reader: ByteReader, size: number): Buffer {
   const bytes = reader.bytes(size);
   return decimal(size === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, size));

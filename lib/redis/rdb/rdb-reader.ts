@@ -1,11 +1,11 @@
 /**
- * Lengths, strings and numbers as dumps write them.
+ * Reads the RDB primitives: lengths, strings and numbers.
  *
  *   00llllll              length below 64
  *   01llllll llllllll     length below 2^14
- *   80 u32, 81 u64        longer ones, big-endian
- *   c0 i8, c1 i16, c2 i32 a string that is an integer, little-endian
- *   c3 length length ...  a compressed string: its bytes here, and in full
+ *   80 u32, 81 u64        larger lengths, big-endian
+ *   c0 i8, c1 i16, c2 i32 an integer-encoded string, little-endian
+ *   c3 length length ...  an LZF string: compressed length, then uncompressed length
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
@@ -17,28 +17,31 @@ const encoded = 0xc0;
 const compressed = 0xc3;
 
 export class RdbReader extends ByteReader {
-  /** Called with each string, because many may take long. */
+  /**
+   * Called for each string, so that the node keeps sending heartbeats while it decodes a large
+   * value.
+   */
   goesOn: () => void = nothing;
 
-  /** `source` is borrowed; strings are views of it unless they were compressed. */
+  /** `source` is borrowed. Returned strings are views into it unless they were compressed. */
   constructor(source: Buffer, end: number, start = 0) {
     super('a dump', source, start, end);
   }
 
   length(): number {
     const length = this.longLength();
-    if (length > BigInt(Number.MAX_SAFE_INTEGER)) throw this.error('has a length above all limits');
+    if (length > BigInt(Number.MAX_SAFE_INTEGER)) throw this.error('has an out-of-range length');
     return Number(length);
   }
 
-  /** The number of things of which each takes a byte at least. */
+  /** Reads an item count and checks that at least one byte per item remains. */
   count(): number {
     const count = this.length();
     this.need(count);
     return count;
   }
 
-  /** Unsigned, 64 bits. */
+  /** Reads a length as an unsigned 64-bit integer. */
   longLength(): bigint {
     return this.#longLength(this.byte());
   }
@@ -51,7 +54,7 @@ export class RdbReader extends ByteReader {
       return this.bytes(length > 2n ** 40n ? 2 ** 40 : Number(length));
     }
     if (first < compressed) return integer(this, 2 ** (first - encoded));
-    if (first !== compressed) throw this.error(`has a string of the unknown kind ${first}`);
+    if (first !== compressed) throw this.error(`has a string with unknown encoding ${first}`);
     const bytes = this.length();
     const length = this.length();
     return lzfExpanded(this.bytes(bytes), length);
@@ -65,17 +68,17 @@ export class RdbReader extends ByteReader {
     return this.bytes(8).readDoubleLE();
   }
 
-  /** As text, of the oldest dumps. */
+  /** Reads a double stored as text, as in the oldest RDB versions. */
   writtenDouble(): number {
     const length = this.byte();
     if (length >= 0xfd) return [Number.NaN, Infinity, -Infinity][length - 0xfd] as number;
     const text = mapKey(this.bytes(length));
     const value = Number(text);
-    if (text === '' || Number.isNaN(value)) throw this.error('has a score that is no number');
+    if (text === '' || Number.isNaN(value)) throw this.error('has a score that is not a number');
     return value;
   }
 
-  /** Milliseconds since 1970. */
+  /** Reads a time in Unix milliseconds. */
   instantMs(): number {
     return Number(this.bytes(8).readBigInt64LE());
   }
@@ -85,6 +88,6 @@ export class RdbReader extends ByteReader {
     if (first < 0x80) return BigInt(((first & 0x3f) << 8) | this.byte());
     if (first === 0x80) return BigInt(this.bytes(4).readUInt32BE());
     if (first === 0x81) return this.bytes(8).readBigUInt64BE();
-    throw this.error(`has a length of the unknown kind ${first}`);
+    throw this.error(`has a length with unknown encoding ${first}`);
   }
 }

@@ -1,15 +1,18 @@
-/** Writes what `RdbReader` reads, uncompressed. */
+/** Writes the RDB primitives that `RdbReader` reads. Strings are never compressed. */
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey } from '../../base/bytes.ts';
 import { nothing } from '../../base/later.ts';
 
 const usualBytes = 256;
-/** No longer text is an integer of 32 bits. */
+/** Maximum length of a 32-bit integer in decimal. */
 const integerLengthMax = 11;
 const integerText = /^(?:0|-?[1-9]\d*)$/;
 
 export class RdbWriter extends ByteWriter {
-  /** Called with each string, because many may take long. */
+  /**
+   * Called for each string, so that the node keeps sending heartbeats while it encodes a large
+   * value.
+   */
   goesOn: () => void = nothing;
 
   constructor() {

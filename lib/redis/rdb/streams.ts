@@ -1,10 +1,10 @@
 /**
- * Streams in dumps: entries lie in listpacks, each under the id of its first entry, with the names
- * of the fields that most entries share.
+ * The RDB encoding of streams. Entries are stored in listpacks, each keyed by the ID of its first
+ * entry and starting with the field names that most entries share.
  *
- *   listpack   entries | deleted | fields | field ... | 0 | entry ...
- *   entry      flags | ms and sequence behind the first id | fields, unless shared
- *              | (name, unless shared, value) ... | elements of this entry
+ *   listpack   entry count | deleted count | field count | field ... | 0 | entry ...
+ *   entry      flags | ms and sequence relative to the first ID | field count, unless shared
+ *              | (name, unless shared, value) ... | element count of this entry
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
@@ -24,13 +24,16 @@ import {
 type Entry = RdbStream['entries'][number];
 
 const flags = { deleted: 1, sameFields: 2 } as const;
-/** Entries of a listpack that is written, as Redis has them by default. */
+/** Limits for each listpack written, matching the Redis defaults. */
 const packEntries = 100;
 const packBytes = 4096;
 const unknownCount = 2n ** 64n - 1n;
 const idBytes = 16;
 
-/** 1: Redis 5, 2: 7.0, 3: 7.2, 4: 8.6, 5: 8.8 */
+/**
+ * Stream encoding versions, by the Redis release that introduced them: 1 (5.0), 2 (7.0), 3 (7.2), 4
+ * (8.6) and 5 (8.8).
+ */
 export type StreamForm = 1 | 2 | 3 | 4 | 5;
 
 export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
@@ -38,11 +41,12 @@ export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
   const entries: Entry[] = [];
   for (let pack = 0; pack < packs; pack += 1) {
     const first = reader.string();
-    if (first.length !== idBytes) throw reader.error('has a stream without ids');
+    if (first.length !== idBytes) throw reader.error('has a stream node with an invalid ID');
     for (const entry of entriesOf(first, reader.string())) entries.push(entry);
   }
   const length = reader.length();
-  if (length !== entries.length) throw reader.error('has a stream of another length');
+  if (length !== entries.length)
+    throw reader.error('has a stream that does not match its declared length');
   const lastId = readId(reader);
   if (form > 1) readId(reader);
   const maxDeletedId = form > 1 ? readId(reader) : lowestEntryId;
@@ -53,14 +57,14 @@ export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
   });
   if (form > 3) skipProducers(reader);
   if ((entries.at(-1)?.id ?? lowestEntryId) > lastId || entriesAdded < length) {
-    throw reader.error('has a stream that is ahead of its last id');
+    throw reader.error('has a stream whose entries exceed its last ID or entries-added count');
   }
   return { entries, lastId, maxDeletedId, entriesAdded, groups };
 }
 
 /**
- * How many entries a group has read that did not count them, as Redis 7 has it; undefined: it
- * cannot be told.
+ * Derives a group's entries-read counter for old encodings that lack it, as Redis 7 does. Returns
+ * undefined if it cannot be determined.
  */
 function entriesUpTo(id: EntryId, entries: readonly Entry[], lastId: EntryId): number | undefined {
   const first = entries[0]?.id;
@@ -69,7 +73,7 @@ function entriesUpTo(id: EntryId, entries: readonly Entry[], lastId: EntryId): n
   return id === lastId ? entries.length : undefined;
 }
 
-/** What helps Redis to know an entry that a client adds again (XADD with IDMP). */
+/** Skips the deduplication state of idempotent producers (XADD with IDMP). */
 function skipProducers(reader: RdbReader): void {
   const skipLengths = (count: number): void => {
     for (let at = 0; at < count; at += 1) reader.longLength();
@@ -79,7 +83,7 @@ function skipProducers(reader: RdbReader): void {
   skipLengths(2);
 }
 
-/** Clients can set counts to anything, and a dump may have any instant. */
+/** Clamps to a non-negative safe integer, because a dump can contain arbitrary counts and times. */
 function cut(number: bigint | number): number {
   return Math.max(0, Math.min(Number(number), Number.MAX_SAFE_INTEGER));
 }
@@ -89,13 +93,14 @@ function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
   let at = 0;
   const next = (): Buffer => {
     const element = elements[at];
-    if (element === undefined) throw new CodecError('the entries of a stream end too early');
+    if (element === undefined) throw new CodecError('a stream listpack is truncated');
     at += 1;
     return element;
   };
   const number = (): bigint => integerOf(next());
   const fieldsFor = (count: bigint): Buffer[] => {
-    if (count < 0n || count > elements.length) throw new CodecError('an entry has too many fields');
+    if (count < 0n || count > elements.length)
+      throw new CodecError('a stream entry has an invalid field count');
     return Array.from({ length: Number(count) }, next);
   };
   number();
@@ -130,7 +135,8 @@ function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
     const ids = listOf(reader, () => mapKey(reader.bytes(idBytes)));
     for (const id of ids) {
       const delivery = deliveries.get(id);
-      if (delivery === undefined) throw reader.error('has an entry that was not delivered');
+      if (delivery === undefined)
+        throw reader.error('has a consumer with an entry that is not pending in its group');
       pending.push({ id, consumer, ...delivery });
     }
     return ids.length;
@@ -248,7 +254,7 @@ function partsOf(id: EntryId): { readonly ms: bigint; readonly sequence: bigint 
 
 function integerOf(text: Buffer): bigint {
   const digits = text.toString('latin1');
-  if (!/^-?\d{1,20}$/.test(digits)) throw new CodecError('an entry of a stream is malformed');
+  if (!/^-?\d{1,20}$/.test(digits)) throw new CodecError('a stream entry is malformed');
   return BigInt(digits);
 }
 

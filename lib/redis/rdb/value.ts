@@ -1,6 +1,6 @@
 /**
- * The value of a key as Redis' dumps hold it, whatever encoding they use. Texts have one character
- * for each byte (latin1).
+ * The decoded form of an RDB value, independent of its encoding. Strings are latin1, with one
+ * character per byte.
  */
 export interface RdbString {
   readonly type: 'string';
@@ -16,17 +16,20 @@ export type RdbCollection =
   | { readonly type: 'sortedSet'; readonly members: readonly (readonly [string, number])[] }
   | ({ readonly type: 'stream' } & RdbStream);
 
-/** The 16 bytes of milliseconds and sequence number, big-endian: `<` has the order of ids. */
+/**
+ * A stream ID as 16 big-endian bytes (milliseconds, then sequence number), so string order matches
+ * ID order.
+ */
 export type EntryId = string;
 
 export const lowestEntryId: EntryId = '\0'.repeat(16);
 
 export interface RdbStream {
-  /** In the order of their ids; `fields`: names and values in turn. */
+  /** Sorted by ID. `fields` alternates names and values. */
   readonly entries: readonly { readonly id: EntryId; readonly fields: readonly Buffer[] }[];
   readonly lastId: EntryId;
   readonly maxDeletedId: EntryId;
-  /** How many entries were ever added, those that are gone included. */
+  /** Total number of entries ever added, including deleted ones. */
   readonly entriesAdded: number;
   readonly groups: readonly RdbGroup[];
 }
@@ -34,7 +37,7 @@ export interface RdbStream {
 export interface RdbGroup {
   readonly name: string;
   readonly lastId: EntryId;
-  /** undefined: it cannot be told. */
+  /** Undefined if the number of entries read is unknown. */
   readonly entriesRead: number | undefined;
   readonly pending: readonly RdbPending[];
   readonly consumers: readonly { readonly name: string; readonly seenAtMs: number }[];

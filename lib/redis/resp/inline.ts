@@ -1,7 +1,8 @@
 /**
- * Inline commands, as typed into a raw connection. Words are split on white space; `"..."` knows \n
- * \r \t \b \a \xHH and \c for any other c, `'...'` knows only \'; a closing quote must be followed
- * by white space. Source: sdssplitargs of Redis 7.0.
+ * Splits inline commands, as typed into a raw connection, into arguments at whitespace. Double
+ * quotes support the escapes \n \r \t \b \a \xHH, and \c for any other character c. Single quotes
+ * support only \'. A closing quote must be followed by whitespace. Source: sdssplitargs in Redis
+ * 7.0.
  */
 const space = 0x20;
 const tab = 0x09;
@@ -21,7 +22,8 @@ const escapes: ReadonlyMap<number, number> = new Map([
 ]);
 
 /**
- * The words of a line without its line feed; undefined: unbalanced quotes. The words are copies.
+ * Splits a line, without its line feed, into newly allocated arguments. Returns undefined if the
+ * quotes are unbalanced.
  */
 export function splitInline(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
@@ -69,12 +71,12 @@ function isBlank(byte: number): boolean {
   return byte === space || (byte >= tab && byte <= carriageReturn);
 }
 
-/** Vertical tab and form feed separate words, but do not end one. */
+/** Vertical tab and form feed are skipped between arguments but do not terminate one. */
 function endsWord(byte: number): boolean {
   return byte === space || byte === tab || byte === lineFeed || byte === carriageReturn;
 }
 
-/** The byte that `xHH` names, or -1. */
+/** Decodes the `xHH` escape at `at`, or returns -1 if there is none. */
 function hexPair(line: Buffer, at: number): number {
   if (line[at] !== letterX || at + 2 >= line.length) return -1;
   const high = hexDigit(line[at + 1] ?? 0);

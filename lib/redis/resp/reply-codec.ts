@@ -1,7 +1,7 @@
 /**
- * Replies between nodes: the answers to a batch that a peer ran for us. RESP does not fit here: it
- * loses differences that clients never see (number or bigint, status or string) and differs between
- * RESP2 and RESP3. In this form every reply is decoded to what it was.
+ * Encodes the replies to commands that were forwarded to a peer. RESP is unsuitable because it
+ * loses internal distinctions (number or bigint, status or string) and differs between RESP2 and
+ * RESP3. This format preserves the type of every reply.
  *
  *   u8 code, then by code
  *   null, null array, none             nothing
@@ -10,12 +10,12 @@
  *   boolean                            u8, 1 for true
  *   bytes, text, status, error, verbatim   varint length | bytes
  *   array, set                         varint count | replies
- *   map, pairs, grouped                varint count | keys and values in turn
- *   indexed                            as bytes; numbered from 0 in the order of appearance
+ *   map, pairs, grouped                varint count | alternating keys and values
+ *   indexed                            like bytes; numbered from 0 in order of appearance
  *   repeated                           varint index of an earlier indexed value
  *   oversized                          nothing
  *
- * Replies are nested at most `replyDepthMax` deep, so that no input can overflow the stack.
+ * Nesting is limited to `maxReplyDepth`, so that no input can overflow the stack.
  */
 import { AssertionFailure } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
@@ -43,12 +43,12 @@ import {
 } from './reply.ts';
 import { replyBytes } from './reply-size.ts';
 
-/** Only replies of scripts lie deeper than a few levels. */
+/** Maximum nesting of a forwarded reply. Only script replies are more than a few levels deep. */
 export const replyDepthMax = 128;
 
-const tooDeep = `ERR a reply between nodes has ${replyDepthMax} levels at most`;
+const tooDeep = `ERR a forwarded reply cannot be nested more than ${replyDepthMax} levels deep`;
 
-/** Part of the wire format: append only. */
+/** These codes are part of the wire format: only append new ones. */
 const codes = {
   null: 0,
   nullArray: 1,
@@ -77,7 +77,7 @@ const codes = {
 type KindOfReply = Extract<Reply, { readonly kind: string }>;
 type Read = (reader: ByteReader, level: Level) => Reply;
 
-/** How deep a reply lies, and what is called with each item of a long one. */
+/** Codec state for one nesting level. `heartbeat` is called for each item of a large aggregate. */
 interface Level {
   readonly depth: number;
   readonly goesOn: () => void;
@@ -91,7 +91,7 @@ function below({ depth, goesOn, repeats, indexed }: Level): Level {
   return { depth: depth + 1, goesOn, repeats, indexed };
 }
 
-/** Readers, by code. */
+/** Decoders, indexed by reply code. */
 const reads: readonly Read[] = [
   () => null,
   () => nullArray,
@@ -138,7 +138,7 @@ export function encodeReply(
   return writer.done();
 }
 
-/** The bytes in the reply are views of `source`. Throws a CodecError. */
+/** Buffers in the decoded reply are views into `source`. Throws a CodecError on malformed input. */
 export function decodeReply(source: Buffer): Reply {
   const reader = new ByteReader('a reply', source);
   const reply = readReply(reader);
@@ -146,7 +146,7 @@ export function decodeReply(source: Buffer): Reply {
   return reply;
 }
 
-/** As `decodeReply`, for a reply that something follows. */
+/** Like `decodeReply`, but allows more data after the reply. */
 export function readReply(reader: ByteReader, goesOn: () => void = nothing): Reply {
   return read(reader, { depth: 0, goesOn, repeats: undefined, indexed: [] });
 }
@@ -203,7 +203,7 @@ function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
       throw new AssertionFailure('a streamed reply is never forwarded');
     case 'push':
     case 'replies':
-      throw new AssertionFailure('a command that subscribes runs where its client is');
+      throw new AssertionFailure('subscription replies must not be forwarded');
     default:
       reply satisfies never;
   }
@@ -247,10 +247,10 @@ function writeEntries(writer: ByteWriter, entries: MapReply['entries'], level: L
 }
 
 function read(reader: ByteReader, level: Level): Reply {
-  if (level.depth > replyDepthMax) throw reader.error('lies too deep');
+  if (level.depth > replyDepthMax) throw reader.error('is nested too deeply');
   const code = reader.byte();
   const readRest = reads[code];
-  if (readRest === undefined) throw new CodecError(`reply code ${code} is not known`);
+  if (readRest === undefined) throw new CodecError(`unknown reply code ${code}`);
   return readRest(reader, level);
 }
 

@@ -1,15 +1,15 @@
 /**
- * What a handler returns: plain values where JavaScript has one, small classes where RESP has more
- * to say. `resp-writer.ts` knows how each looks in RESP2 and RESP3.
+ * The reply types that command handlers return: plain JavaScript values where possible, and small
+ * classes for the other RESP types. `resp-writer.ts` encodes them as RESP2 or RESP3.
  *
  *   number, bigint   integer              :1
  *   Buffer, string   bulk string          $3 (a string is sent as UTF-8)
- *   Bulk             the same
+ *   Bulk             bulk string          $3 (sent as latin1)
  *   null             null                 $-1 / _
  *   boolean          boolean              :1 / #t
  *   array            array                *n
  *
- * The classes are told apart by `kind`, which lies in the prototype and costs an object nothing.
+ * The classes are distinguished by `kind`, a prototype getter that uses no memory per instance.
  */
 import { defaultErrorCode, type ErrorCode } from '../../base/error-codes.ts';
 export type Reply =
@@ -39,7 +39,7 @@ export type Reply =
   | OversizedReply
   | readonly Reply[];
 
-/** Bytes as text with one character for each, which is how elements have their names and values. */
+/** A bulk string held as latin1 text, the representation used for collection elements. */
 export class Bulk {
   readonly text: string;
   constructor(text: string) {
@@ -50,7 +50,7 @@ export class Bulk {
   }
 }
 
-/** `+OK` */
+/** A status reply, such as `+OK`. */
 export class SimpleString {
   readonly text: string;
   constructor(text: string) {
@@ -61,10 +61,13 @@ export class SimpleString {
   }
 }
 
-/** `-ERR ...`; the text starts with its code. CR and LF are sent as spaces. */
+/**
+ * An error reply, such as `-ERR ...`. The text starts with the error prefix. CR and LF are sent as
+ * spaces.
+ */
 export class ErrorReply {
   readonly text: string;
-  /** A script passes on what one of its commands has answered: INFO has it already. */
+  /** True if a script is passing on a command's error, which INFO has already counted. */
   readonly isCounted?: boolean;
   readonly code?: ErrorCode;
   constructor(text: string, isCounted = false, code: ErrorCode = defaultErrorCode(text)) {
@@ -77,7 +80,7 @@ export class ErrorReply {
   }
 }
 
-/** `*-1` / `_`: an aborted EXEC. */
+/** `*-1` in RESP2 and `_` in RESP3, for example the reply to an aborted EXEC. */
 export class NullArray {
   get kind(): 'null-array' {
     return 'null-array';
@@ -95,7 +98,7 @@ export class MapReply {
   }
 }
 
-/** An array of pairs in RESP3, a flat array in RESP2: members with their scores. */
+/** An array of pairs in RESP3 and a flat array in RESP2. Used for members with their scores. */
 export class PairsReply {
   readonly entries: readonly (readonly [Reply, Reply])[];
   constructor(entries: readonly (readonly [Reply, Reply])[]) {
@@ -106,7 +109,7 @@ export class PairsReply {
   }
 }
 
-/** A map in RESP3, an array of pairs in RESP2: streams with their entries. */
+/** A map in RESP3 and an array of pairs in RESP2. Used for streams with their entries. */
 export class GroupedReply {
   readonly entries: readonly (readonly [Reply, Reply])[];
   constructor(entries: readonly (readonly [Reply, Reply])[]) {
@@ -139,7 +142,7 @@ export class Verbatim {
   }
 }
 
-/** `>3` in RESP3, an array in RESP2: what a client is sent without a request for it. */
+/** An out-of-band message to the client: a push (`>`) in RESP3 and an array in RESP2. */
 export class PushReply {
   readonly items: readonly Reply[];
   constructor(items: readonly Reply[]) {
@@ -150,7 +153,7 @@ export class PushReply {
   }
 }
 
-/** One after another: SUBSCRIBE answers once for each of its channels. */
+/** Several consecutive replies to one command. For example, SUBSCRIBE replies once per channel. */
 export class Replies {
   readonly replies: readonly Reply[];
   constructor(replies: readonly Reply[]) {
@@ -172,7 +175,7 @@ export class DoubleReply {
   }
 }
 
-/** A double with all its decimals and never an exponent: a coordinate. */
+/** A double formatted in full without an exponent. Used for geo coordinates. */
 export class DecimalReply {
   readonly value: number;
   constructor(value: number) {
@@ -188,7 +191,7 @@ export const pong = new SimpleString('PONG');
 export const queued = new SimpleString('QUEUED');
 export const nullArray = new NullArray();
 
-/** A reply that is sent often and stays the same: it is encoded once for each protocol. */
+/** A frequently sent constant reply whose encoding is cached for each protocol. */
 export class Prepared {
   readonly reply: Reply;
   readonly #encoded: { 2?: Buffer; 3?: Buffer } = {};
@@ -208,7 +211,7 @@ export class Prepared {
   }
 }
 
-/** Nothing is sent: CLIENT REPLY OFF and SKIP. */
+/** Sends nothing to the client. Used for CLIENT REPLY OFF and SKIP. */
 export class NoReply {
   get kind(): 'none' {
     return 'none';

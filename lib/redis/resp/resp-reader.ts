@@ -1,27 +1,34 @@
 /**
- * Parses requests: RESP arrays of bulk strings and inline commands, pipelined, mixed, and split
- * anywhere. It does no I/O: `push` takes a chunk from the socket, `next` returns one request at a
- * time, so the caller decides how much of a pipeline runs in one turn.
+ * An incremental parser for client requests. It accepts pipelined RESP arrays and inline commands,
+ * split at any byte, and does no I/O: `push` takes a chunk from the socket and `next` returns one
+ * request at a time, so the caller controls how much of a pipeline runs per tick.
  *
- * All unread input lies in one buffer. A chunk that comes when nothing is left over is that buffer,
- * borrowed until `keep`: most requests begin and end in one chunk, and are never copied. What is
- * left over then goes to a buffer that doubles, and what comes later is appended. So every byte is
- * copied a bounded number of times however small the chunks are, an argument is always a view of
- * one buffer, and a claim (`$536870912`, `*2147483647`) costs nothing until its bytes arrive.
- * Bytes that were handed out are never moved or overwritten, but for those of a borrowed chunk.
- * Within a request a buffer is filled to its end, because the arguments that lie in it keep all of
- * it.
+ * All unread input is in one buffer. If nothing is left over, an incoming chunk becomes that buffer
+ * and is borrowed until `retain` is called, so most requests are never copied. Leftover input then
+ * moves to a buffer that grows by doubling, and later chunks are appended. As a result, each byte
+ * is copied a bounded number of times however small the chunks are, each argument is a view into a
+ * single buffer, and a declared length (`$536870912`, `*2147483647`) allocates nothing until the
+ * data arrives.
  *
- * Rules and error texts are those of Redis 7.0 (processMultibulkBuffer, processInlineBuffer): a
- * header ends at CR and one byte more, a bulk is followed by two bytes of any value.
+ * Returned bytes are never moved or overwritten, except in a borrowed chunk. Within a request, each
+ * buffer is filled completely, because its arguments keep the whole buffer alive.
+ *
+ * Parsing rules and error texts follow Redis 7.0 (processMultibulkBuffer, processInlineBuffer): a
+ * header ends with CR plus any one byte, and a bulk string is followed by any two bytes.
  */
 import { byteAt, emptyBytes, own, viewOf } from '../../base/bytes.ts';
 import { splitInline } from './inline.ts';
 
-/** The first word is the command. Views of what was pushed, borrowed until `keep`. Never empty. */
+/**
+ * A command name and its arguments; never empty. The buffers are views into the pushed input and
+ * are borrowed until `retain`.
+ */
 export type Request = Buffer[];
 
-/** The input makes no sense from here on: answer `-ERR ` + text, then close. */
+/**
+ * Unrecoverable malformed input. The server replies with `-ERR ` and the text, then closes the
+ * connection.
+ */
 export class ProtocolError {
   readonly text: string;
   constructor(reason: string) {
@@ -29,25 +36,26 @@ export class ProtocolError {
   }
 }
 
-/** The longest header or inline command (Redis: PROTO_INLINE_MAX_SIZE). */
+/** Maximum length of a header or inline command (PROTO_INLINE_MAX_SIZE in Redis). */
 const lineBytesMax = 64 * 1024;
 const argumentsMax = 2 ** 31 - 1;
 const unauthenticatedArgumentsMax = 10;
 const unauthenticatedBulkBytesMax = 16384;
 
 /**
- * Memory that an argument takes beside its bytes, so that `*2147483647` of empty ones is counted.
+ * Memory overhead per argument, so that a huge number of empty arguments still counts toward the
+ * input limit.
  */
 const argumentOverheadBytes = 96;
 const growthBytesMin = 512;
 
-/** Requests behind a longer one are not read ahead, because that would save little. */
+/** Read-ahead stops after this many bytes, because it gains little for large requests. */
 const aheadBytesMax = 16 * 1024;
 
-/** Up to this number the array of arguments is made with its final length. */
+/** The argument array is preallocated if the declared count is at most this. */
 const exactArgumentsMax = 16;
 const nameBytesMax = 24;
-/** The names of commands that were read last, by a hash of their ends and their length. */
+/** Cache of recent command names, indexed by a hash of their first byte, last byte and length. */
 const lastNames = new Array<Buffer>(256).fill(emptyBytes);
 
 const carriageReturn = 0x0d;
@@ -57,12 +65,12 @@ const dollar = 0x24;
 const minus = 0x2d;
 const zero = 0x30;
 
-/** Results of reading a header that contains no length. */
+/** Sentinel results for a header that does not yield a usable length. */
 const incomplete = -1;
 const malformed = -2;
 const negative = -3;
 
-/** Digits that the quick path reads; longer lengths, signs and leading zeros go the careful way. */
+/** Maximum digits on the fast path. Longer numbers, signs and leading zeros take the slow path. */
 const quickDigits = 9;
 const int64Digits = 19;
 
@@ -71,31 +79,30 @@ const skipped: Request = [];
 const nothingAhead: readonly Request[] = [];
 
 export class RequestReader {
-  /** `proto-max-bulk-len`. */
+  /** Maximum size of one argument (`proto-max-bulk-len`). */
   bulkBytesMax: number;
   /** Clients that have not authenticated may send at most 10 arguments of 16 KB. */
   authenticated = true;
 
   #buffer = emptyBytes;
-  /** The memory of #buffer, and where that begins in it: arguments are views of it. */
+  /** The ArrayBuffer behind #buffer and its offset, cached for creating argument views. */
   #memory = noMemory;
   #memoryAt = 0;
   #at = 0;
   #end = 0;
   #isBorrowed = false;
-  /** Where the unfinished request begins, if its buffer is borrowed. */
+  /** Start offset of the incomplete request, valid while the buffer is borrowed. */
   #requestAt = 0;
-  /** How many bytes of the unfinished line at #at have been searched for its end. */
+  /** Number of bytes after #at that were already searched for the line terminator. */
   #searchedBytes = 0;
   #arguments: Request = [];
   #argumentBytes = 0;
   #argumentsFound = 0;
   #argumentsMissing = 0;
-  /** The name of the last command: a copy, handed out again as long as the same one comes. */
-  /** Length of the bulk whose header has been read, else -1. */
+  /** Length of the bulk string whose header has been read, or -1 if a header is expected. */
   #bulkBytes = -1;
   #failure: ProtocolError | undefined;
-  /** Requests read ahead; `next` hands them out from #aheadAt on. */
+  /** Requests parsed in advance. `next` returns them starting at #aheadAt. */
   #ahead: readonly Request[] = nothingAhead;
   #aheadAt = 0;
   #aheadBytes = 0;
@@ -104,17 +111,19 @@ export class RequestReader {
     this.bulkBytesMax = bulkBytesMax;
   }
 
-  /** Memory held for input that has not become a request yet. */
+  /** Memory used by input that has not been returned as a request yet. */
   get heldBytes(): number {
     return this.#end - this.#at + this.#argumentBytes + this.#aheadBytes;
   }
 
-  /** Whether `next` will return a request that was read ahead. */
+  /** True if `next` will return a request that was parsed in advance. */
   get isAhead(): boolean {
     return this.#aheadAt < this.#ahead.length;
   }
 
-  /** `chunk` is borrowed until `keep`, which comes before the next one. */
+  /**
+   * Adds input. `chunk` is borrowed until `retain`, which must be called before the next `push`.
+   */
   push(chunk: Buffer): void {
     if (this.#at === this.#end && this.#argumentsMissing === 0) {
       this.#use(chunk);
@@ -128,7 +137,7 @@ export class RequestReader {
     this.#end += chunk.length;
   }
 
-  /** Copies the input that is not a request yet, because the owner of the chunk will reuse it. */
+  /** Copies any unconsumed input out of the borrowed chunk, which its owner is about to reuse. */
   keep(): void {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
@@ -141,7 +150,10 @@ export class RequestReader {
     else this.#release();
   }
 
-  /** Reads the unfinished request once more, so that its arguments lie in one buffer. */
+  /**
+   * Rewinds to the start of the incomplete request, so that its arguments are reparsed from a
+   * single buffer.
+   */
   #restart(): void {
     this.#at = this.#requestAt;
     this.#searchedBytes = 0;
@@ -152,8 +164,8 @@ export class RequestReader {
   }
 
   /**
-   * Parses up to `max` of the next requests and returns them; `next` will return them again. Stops
-   * behind a long one. Call it only if `isAhead` is false.
+   * Peeks at up to `max` upcoming requests, which `next` will still return. Stops after a large
+   * request. Call this only if `hasReadAhead` is false.
    */
   readAhead(max: number): readonly Request[] {
     const before = this.heldBytes;
@@ -170,8 +182,8 @@ export class RequestReader {
   }
 
   /**
-   * The next whole request; undefined if more bytes are needed. After an error it returns that
-   * error for ever.
+   * Returns the next complete request, or undefined if more input is needed. After a protocol
+   * error, every call returns that error.
    */
   next(): Request | ProtocolError | undefined {
     const request = this.#ahead[this.#aheadAt];
@@ -241,7 +253,7 @@ export class RequestReader {
   }
 
   /**
-   * Clients repeat the same few command names, so those are reused. A new view for each would be
+   * Reuses cached buffers for command names. Allocating a view for every name would account for
    * half of all garbage.
    */
   #takeName(stop: number): Buffer {
@@ -258,7 +270,7 @@ export class RequestReader {
     return lastNames[place] as Buffer;
   }
 
-  /** False if the header is incomplete or wrong. */
+  /** Parses a bulk string header. Returns false if it is incomplete or invalid. */
   #takeBulkHeader(): boolean {
     const mark = this.#buffer[this.#at] ?? dollar;
     const length = this.#takeLength('too big bulk count string');
@@ -276,7 +288,10 @@ export class RequestReader {
     return false;
   }
 
-  /** Reads `?123\r\n` with any mark. Returns the length, or one of the three negative results. */
+  /**
+   * Parses a header such as `$123\r\n` without checking its type byte. Returns the length or a
+   * negative sentinel.
+   */
   #takeLength(tooBig: string): number {
     const buffer = this.#buffer;
     const start = this.#at + 1;
@@ -318,7 +333,10 @@ export class RequestReader {
     return words.length > 0 ? words : skipped;
   }
 
-  /** Where the line at #at ends; -1: not yet, or not within its limit. Looks at no byte twice. */
+  /**
+   * Returns the end of the line at #at, or -1 if it is incomplete or too long. No byte is scanned
+   * twice.
+   */
   #findLineEnd(terminator: number, tooBig: string): number {
     const buffer = this.#buffer;
     const stop = Math.min(this.#end, this.#at + lineBytesMax + 1);
@@ -341,7 +359,10 @@ export class RequestReader {
     this.#memory = noMemory;
   }
 
-  /** Moves the unread input to a new buffer, with room for as much again or for the whole bulk. */
+  /**
+   * Moves unread input to a new buffer of twice the needed size, or just large enough for the
+   * current bulk string.
+   */
   #grow(arrivingBytes: number): void {
     const needed = Math.max(this.#end - this.#at + arrivingBytes, growthBytesMin);
     const bulkBytes = this.#bulkBytes + 2;
@@ -366,7 +387,7 @@ export class RequestReader {
   }
 }
 
-/** A decimal integer of 64 bits as Redis reads it: no `+`, no leading zero, no `-0`, no space. */
+/** Parses a 64-bit decimal integer as strictly as Redis: no `+`, leading zeros, `-0` or spaces. */
 function strictLength(buffer: Buffer, start: number, end: number): number {
   const signed = buffer[start] === minus;
   const first = signed ? start + 1 : start;

@@ -1,4 +1,4 @@
-/** Rules as text, what they allow, and the text that says the same again. */
+/** Tests parsing, enforcing and formatting ACL rules. */
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -57,8 +57,8 @@ const wish = (request: string, reads = true): Wish => {
   };
 };
 
-describe('the rights of a user', () => {
-  it('are the same again when their description is applied to a new user', () => {
+describe('ACL user permissions', () => {
+  it('reproduces the same permissions when their description is applied to a new user', () => {
     fc.assert(
       fc.property(rules, (words) => {
         const rights = ruled(words.join(' '));
@@ -68,7 +68,7 @@ describe('the rights of a user', () => {
     );
   });
 
-  it('need one selector that allows the whole request', () => {
+  it('allows a request only if a single selector covers all of it', () => {
     const rights = ruled('+get ~a (+set ~b) (+get %W~c)');
     expect(denialOf(rights, wish('get a'))).to.equal(undefined);
     expect(denialOf(rights, wish('set b', false))).to.equal(undefined);
@@ -77,7 +77,7 @@ describe('the rights of a user', () => {
     expect(denialOf(rights, wish('del a', false))).to.deep.include({ reason: 'command' });
   });
 
-  it('are unlimited only with all commands, keys and channels at once', () => {
+  it('reports full access only if one selector allows all commands, keys and channels', () => {
     const unlimited = (text: string): boolean => isUnlimited(ruled(text), catalogue);
     expect(unlimited('+@all ~* &*')).to.equal(true);
     expect(unlimited('(+@all ~* &*)')).to.equal(true);

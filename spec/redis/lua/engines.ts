@@ -1,6 +1,6 @@
 /**
- * One script in two engines: redis-server's, and ours with a few commands answered here. What both
- * answer is compared as the bytes that a client gets.
+ * Helpers for differential tests of the Lua engine. A script runs on redis-server and on our engine
+ * with a few stub commands, and the encoded replies are compared.
  */
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { CommandReply, ScriptReply, ScriptRun } from '../../../lib/redis/lua/host.ts';
@@ -22,7 +22,7 @@ function latin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
-/** redis-server, with an empty database for every script. */
+/** Runs scripts on redis-server, flushing the database before each one. */
 export class RedisEngine {
   readonly #redis: RealRedis;
   readonly #client: RawClient;
@@ -40,7 +40,7 @@ export class RedisEngine {
     this.#client = client;
   }
 
-  /** The reply as it came. */
+  /** Sends a command and returns the raw RESP reply. */
   async command(...args: readonly (string | number | Buffer)[]): Promise<string> {
     this.#client.send(Buffer.concat([encodeRequest(...args), encodeRequest('PING')]));
     const bytes = await this.#client.receiveUntil(pong);
@@ -59,7 +59,7 @@ export class RedisEngine {
   }
 }
 
-/** A script may take so much processor time. */
+/** CPU time limit for a script. */
 const timeMs = 2000;
 
 export function encode(reply: Reply, protocol: Protocol): string {
@@ -68,15 +68,16 @@ export function encode(reply: Reply, protocol: Protocol): string {
   return Buffer.concat(writer.take()).toString('latin1');
 }
 
-/** Throws what the host throws: here, that so much processor time is up. */
+/** Returns a checkpoint that throws once the given CPU time has been used. */
 export function checkpointFor(milliseconds: number): () => void {
   const before = process.cpuUsage();
   return () => {
-    if (process.cpuUsage(before).user > milliseconds * 1000) throw new Error('the time is up');
+    if (process.cpuUsage(before).user > milliseconds * 1000)
+      throw new Error('the script exceeded its CPU time limit');
   };
 }
 
-/** GET, SET, INCR, DEL and ECHO, on a database of their own. */
+/** Stubs GET, SET, INCR, DEL and ECHO on a private in-memory database. */
 export function fewCommands(): ScriptRun['call'] {
   const data = new Map<string, string>();
   const commands: ReadonlyMap<
@@ -134,7 +135,7 @@ export function runHere(source: string, given: Partial<ScriptRun> = {}): ScriptR
   });
 }
 
-/** The reply as a client gets it. */
+/** Runs a script on our engine and returns the raw RESP reply. */
 export function answerHere(
   source: string,
   protocol: Protocol = 2,
@@ -148,7 +149,10 @@ export function answerHere(
   }
 }
 
-/** Without what cannot be the same: addresses, and the sign of what is no number. */
+/**
+ * Removes details that may differ between engines: addresses, the sign of NaN, and the bulk lengths
+ * that they affect.
+ */
 export function comparable(answer: string): string {
   return answer
     .replace(/0x[\da-f]{6,}/g, '0x')

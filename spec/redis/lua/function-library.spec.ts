@@ -1,4 +1,4 @@
-/** Libraries of functions: FUNCTION LOAD and FCALL here and on redis-server. */
+/** Compares FUNCTION LOAD and FCALL with redis-server. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { loadLibrary } from '../../../lib/redis/lua/function-library.ts';
@@ -11,7 +11,10 @@ const first = '#!lua name=lib\n';
 const register = `${first}redis.register_function`;
 const callback = 'callback = function() return 1 end';
 
-/** Each is loaded; where that goes well, its function `f` is called with a key and an argument. */
+/**
+ * Each library is loaded and, if that succeeds, its function `f` is called with one key and one
+ * argument.
+ */
 const libraries = [
   `${register}('f', function(keys, args) return {keys, args, #keys} end)`,
   `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`,
@@ -80,14 +83,14 @@ function answersHere(source: string): string {
   return encode(Buffer.from(library.name), 2) + encode(reply, 2);
 }
 
-describeWith('redis-server', 'function libraries beside redis-server', () => {
+describeWith('redis-server', 'function libraries compared with redis-server', () => {
   let redis: RedisEngine;
   before(async () => {
     redis = await RedisEngine.start();
   });
   after(() => redis?.remove());
 
-  it('load, run and fail with the same answers', async () => {
+  it('returns the same replies and errors when loading and calling libraries', async () => {
     const different: object[] = [];
     for (const source of libraries) {
       await redis.command('FLUSHALL');
@@ -103,8 +106,8 @@ describeWith('redis-server', 'function libraries beside redis-server', () => {
   });
 });
 
-describe('a function library', () => {
-  it('tells what it has registered', () => {
+describe('function library', () => {
+  it('exposes the library name and the description and flags of each function', () => {
     const source = `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`;
     const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
     const found = library.functions.get('f');
@@ -113,7 +116,7 @@ describe('a function library', () => {
     expect([...(found?.flags ?? [])]).to.deep.equal(['no-writes']);
   });
 
-  it('begins every call as it was loaded', () => {
+  it('resets library state before every call', () => {
     const source = `${first}local n = 0 redis.register_function('f', function() n = n + 1 return n end)`;
     const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
     const run = { keys: [], argv: [], seed: 0, call: () => null, checkpoint: () => {} };

@@ -1,9 +1,10 @@
 /**
- * Random programs here and on redis-server:
+ * Runs random Lua programs on our engine and on redis-server, and compares the replies:
  *
  *   npm run fuzz:lua -- [--runs 20000] [--seed 1]
  *
- * Program `seed + n` is the same whenever it is asked for. The first that differs is shown whole.
+ * Each program is generated deterministically from `seed + n`. The first mismatch is printed in
+ * full.
  */
 
 import { parseOptions } from '../../support/script-options.ts';
@@ -29,6 +30,6 @@ for (let seed = first; seed < end; seed += 1) {
 }
 await redis.remove();
 console.log(
-  `${end - first} programs, ${different.length} with another answer ${different.join(' ')}`,
+  `${end - first} programs, ${different.length} with different replies ` + `${different.join(' ')}`,
 );
 process.exitCode = different.length === 0 ? 0 : 1;

@@ -1,6 +1,6 @@
 /**
- * Lua as Redis has it, down to the texts of errors: each paragraph of the files in `scripts` is a
- * script, and both engines answer it with the same bytes.
+ * Checks Lua compatibility with Redis, including error texts. Each paragraph of the files in
+ * `scripts` is a script, for which both engines must return the same bytes.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ const folder = join(import.meta.dirname, 'scripts');
 const files = readdirSync(folder).sort();
 
 for (const protocol of [2, 3] satisfies Protocol[]) {
-  describeWith('redis-server', `Lua beside redis-server, in RESP${protocol}`, () => {
+  describeWith('redis-server', `Lua compared with redis-server over RESP${protocol}`, () => {
     let redis: RedisEngine;
     before(async () => {
       redis = await RedisEngine.start(protocol);
@@ -21,7 +21,7 @@ for (const protocol of [2, 3] satisfies Protocol[]) {
     after(() => redis?.remove());
 
     for (const file of files) {
-      it(`answers the same to all scripts in ${file}`, async () => {
+      it(`matches redis-server for every script in ${file}`, async () => {
         const scripts = readFileSync(join(folder, file), 'latin1')
           .trim()
           .split(/\n{2,}/);

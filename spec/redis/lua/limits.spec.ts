@@ -1,6 +1,6 @@
 /**
- * Whatever a script does, it ends: by an error of its own, or because the host, which is asked again
- * and again, does not let it go on. A script that took no fuel for something would hang here.
+ * Checks that every script terminates, either with its own error or because the host aborts it at a
+ * checkpoint. An operation that fails to consume fuel would hang these tests.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -9,7 +9,7 @@ import { runHere } from './engines.ts';
 
 class Halt extends Error {}
 
-/** The host lets a script go on so often. */
+/** Number of checkpoints that a script may pass before it is aborted. */
 const checks = 10;
 
 function haltAfter(most: number): () => void {
@@ -20,7 +20,7 @@ function haltAfter(most: number): () => void {
   };
 }
 
-/** What it answers; `halted` if the host had to end it. */
+/** Returns the script's reply, or `halted` if the host had to abort it. */
 function outcomeOf(source: string): ScriptReply | 'halted' {
   try {
     return runHere(source, { checkpoint: haltAfter(checks) });
@@ -99,7 +99,9 @@ const endless = [
   'local f = coroutine.wrap(function() while true do coroutine.yield() end end) while true do f() end',
 ];
 
-/** Each goes through a megabyte, so a hundred of them must ask the host. */
+/**
+ * Each expression processes a megabyte, so a hundred evaluations must reach the checkpoint limit.
+ */
 const onLongStrings = [
   'redis.log(0, s)',
   'redis.error_reply(s)',
@@ -126,7 +128,7 @@ const hungry = [
 
 const many = `${long} local t = {} for i = 1, 600 do t[i] = s end `;
 
-/** Each would make a string that is longer than V8 takes. */
+/** Each script would build a string longer than V8's maximum. */
 const beyondV8 = [
   `${many} cmsgpack.pack(t)`,
   `${many} cmsgpack.pack(unpack(t))`,
@@ -135,7 +137,7 @@ const beyondV8 = [
   `${long} s:gsub('.+', ('%0'):rep(600))`,
 ];
 
-/** Each calls `redis.call` where it is as deep as it can get. */
+/** Each script calls `redis.call` at the maximum stack depth that it can reach. */
 const deep = [
   'local function f() local ok = pcall(f) if not ok then redis.call("deep") end end f()',
   `local function f(n) ${'local x = n '.repeat(180)} if not pcall(f, n) then redis.call("deep") end end f(1)`,
@@ -164,19 +166,20 @@ function recursion(depth: number): number {
   return depth === 0 ? 0 : 1 + recursion(depth - 1);
 }
 
-describe('the limits of scripts', () => {
+describe('script resource limits', () => {
   for (const source of endless) {
-    it(`ends ${source.slice(0, 80)}`, () => expect(outcomeOf(source)).to.equal('halted'));
+    it(`aborts a runaway script: ${source.slice(0, 80)}`, () =>
+      expect(outcomeOf(source)).to.equal('halted'));
   }
 
   for (const use of onLongStrings) {
-    it(`takes fuel for the bytes in ${use}`, () => {
+    it(`charges fuel for the bytes processed by ${use}`, () => {
       const source = `${long} local r = s:sub(2) .. 'x' for i = 1, 100 do local _ = ${use} end`;
       expect(outcomeOf(source)).to.equal('halted');
     });
   }
 
-  it('finds a long string where it first is, as it does a short one', () => {
+  it('finds the first occurrence of a long substring within the fuel limit', () => {
     const pieces = (most: number) =>
       fc.array(fc.constantFrom('a', 'ab', 'a'.repeat(130)), { minLength: 1, maxLength: most });
     const holds = fc.property(pieces(12), pieces(3), fc.nat(200), (texts, parts, start) => {
@@ -189,46 +192,46 @@ describe('the limits of scripts', () => {
     expect(outcomeOf(source)).to.equal(97_001);
   });
 
-  it('counts the lines of a reply among its bytes', () => {
+  it('counts status replies toward the reply size limit', () => {
     const source = `${long} local t = {} for i = 1, 300 do t[i] = {ok = s} end return t`;
     expect(runHere(source)).to.have.property('text').that.includes('the reply is too large');
   });
 
-  it('reads a long text that is nearly a number in one pass', () => {
+  it('rejects a long, almost numeric string without quadratic backtracking', () => {
     const source =
       "local s = ('1'):rep(1e6) return tonumber(s .. 'x') or tonumber('0x' .. s .. 'x')";
     expect(runHere(source)).to.equal(null);
   });
 
-  it('does not compile a source that would take seconds', () => {
+  it('refuses to compile a source that exceeds the size or token limit', () => {
     expect(() => runHere(';'.repeat(2 ** 23 + 1))).to.throw(/more than 8388608 bytes/);
     expect(() => runHere(`return {${'1,'.repeat(5e5)}}`)).to.throw(/more than 1000000 tokens/);
   });
 
   for (const source of hungry) {
-    it(`gives no more memory than there is to ${source.slice(0, 60)}`, () => {
+    it(`limits the memory used by ${source.slice(0, 60)}`, () => {
       expect(errorOf(source)).to.match(/not enough memory|too large|halted/);
     });
   }
 
   for (const source of beyondV8) {
-    it(`has not enough memory for ${source.slice(-40)}`, () => {
+    it(`reports an out-of-memory error for ${source.slice(-40)}`, () => {
       expect(runHere(source)).to.have.property('text').that.includes('not enough memory');
     });
   }
 
-  it('answers an error to a script that throws a table which cannot be looked into', () => {
+  it('returns an error when a script raises a table whose __index fails', () => {
     for (const table of ['_G', "setmetatable({}, {__index = function() error('no') end})"]) {
       expect(errorOf(`error(${table})`), table).to.match(/^ERR unknown error/);
     }
   });
 
-  it('shows the same addresses in each run, whatever was shown before', () => {
+  it('assigns tostring addresses independently of earlier runs', () => {
     runHere('return tostring(math)');
     expect(runHere('return tostring({}) == tostring(math) and 1 or 0')).to.equal(0);
   });
 
-  it('leaves a command enough stack, however deep the script that calls it', () => {
+  it('leaves enough stack for a command called at maximum script depth', () => {
     for (const source of deep) {
       let calls = 0;
       const call = (): number => {
@@ -244,7 +247,7 @@ describe('the limits of scripts', () => {
     }
   });
 
-  it('answers an error to a source that is nested too deeply', () => {
+  it('rejects source code that is nested too deeply', () => {
     const sources = [
       `return ${'('.repeat(1e4)}1${')'.repeat(1e4)}`,
       `return ${'{'.repeat(1e4)}${'}'.repeat(1e4)}`,
@@ -257,12 +260,12 @@ describe('the limits of scripts', () => {
     }
   });
 
-  it('answers an error to a script whose reply holds itself', () => {
+  it('returns an error when a script returns a cyclic table', () => {
     const source = 'local a = {} local b = {a} a[1] = b return a';
     expect(errorOf(source)).to.equal('ERR reached lua stack limit');
   });
 
-  it('lets nothing that the host throws be caught', () => {
+  it('prevents scripts from catching host exceptions', () => {
     const sources = [
       'pcall(redis.call, "x")',
       'coroutine.resume(coroutine.create(function() redis.call("x") end))',
@@ -281,7 +284,7 @@ describe('the limits of scripts', () => {
     }
   });
 
-  it('does the same in every run with the same inputs, and nothing stays behind', () => {
+  it('runs deterministically and leaks no state between runs', () => {
     const source =
       'cjson.encode_max_depth(5) KEYS.x = (KEYS.x or 0) + 1 redis.setresp(3) return {KEYS.x, ' +
       'math.random(1e6), tostring({}), tostring(print_), cjson.encode_max_depth()}';

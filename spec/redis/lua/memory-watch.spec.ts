@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { MemoryWatch, scriptBytesMax } from '../../../lib/redis/lua/memory-watch.ts';
 
-/** Whether any of so many questions was answered with yes, while the process grows by this each. */
+/** True if any of the checks reports the limit while memory grows by `bytesPerCheck` each time. */
 function isNoticed(bytesPerQuestion: number, questions: number): boolean {
   let used = 5 * scriptBytesMax;
   const watch = new MemoryWatch(() => used);
@@ -11,12 +11,12 @@ function isNoticed(bytesPerQuestion: number, questions: number): boolean {
   });
 }
 
-describe('the memory that a script takes', () => {
-  it('is too much when the process has grown by the limit since the script began', () => {
+describe('script memory monitor', () => {
+  it('reports the limit once the process has grown by that much during the script', () => {
     expect(isNoticed(scriptBytesMax / 100, 110)).to.equal(true);
   });
 
-  it('is not what the process had before', () => {
+  it('ignores memory that was in use before the script started', () => {
     expect(isNoticed(0, 1000)).to.equal(false);
     expect(isNoticed(scriptBytesMax / 100, 90)).to.equal(false);
   });

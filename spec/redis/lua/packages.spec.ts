@@ -1,7 +1,7 @@
 /**
- * The scripts of packages that people use, as they are in the packages: each runs against redis-server
- * while the application works, and again here with the same replies. It must call the same commands
- * and answer the same bytes.
+ * Replays the unmodified Lua scripts of popular npm packages. Each script is recorded while its
+ * package runs against redis-server, then rerun on our engine with the same command replies. It
+ * must call the same commands and return the same bytes.
  */
 import { createRequire } from 'node:module';
 import { FlowProducer, Queue, Worker } from 'bullmq';
@@ -14,7 +14,7 @@ import { describeWith, useRedis } from '../../support/server-process.ts';
 import { checkpointFor, encode } from './engines.ts';
 import { Recorder, type Recording } from './recorder.ts';
 
-/** What our engine answers to the same inputs and replies. */
+/** Reruns a recorded script on our engine and returns its encoded reply. */
 function replayed({ source, keys, argv, calls, protocol }: Recording): string {
   let count = 0;
   const call = (args: Buffer[]) => {
@@ -34,7 +34,7 @@ function replayed({ source, keys, argv, calls, protocol }: Recording): string {
   return encode(reply, protocol);
 }
 
-/** What the specs use of packages without types. */
+/** Minimal type declarations for packages that ship none. */
 interface Lock {
   extend(timeMs: number): Promise<Lock>;
   unlock(): Promise<void>;
@@ -169,11 +169,11 @@ const applications: { readonly [name: string]: (redis: Redis, port: number) => P
   },
 };
 
-describeWith('redis-server', 'scripts of packages', () => {
+describeWith('redis-server', 'Lua scripts from npm packages', () => {
   const redis = useRedis();
 
   for (const [name, run] of Object.entries(applications)) {
-    it(`of ${name} do here what they do on redis-server`, async () => {
+    it(`runs the scripts of ${name} exactly as redis-server does`, async () => {
       const recorder = await Recorder.start(redis().port);
       const client = new Redis(recorder.port, '127.0.0.1');
       try {

@@ -1,7 +1,8 @@
 /**
- * Random Lua programs, the same for the same seed: statements and expressions over a few variables of
- * all types, each part in a `pcall` of its own. The reply shows every result, error and variable.
- * Nothing in them loops for long, takes much memory or shows an address by itself.
+ * Generates random Lua programs deterministically from a seed. A program consists of statements and
+ * expressions over a few variables of every type, each wrapped in its own `pcall`, and returns
+ * every result, error and variable. Programs never loop for long, use much memory or print an
+ * address directly.
  */
 class Dice {
   #state: number;
@@ -10,7 +11,7 @@ class Dice {
     this.#state = seed;
   }
 
-  /** From 0 to `count` - 1. */
+  /** Returns a random integer in [0, count). */
   below(count: number): number {
     this.#state = (this.#state + 0x6d2b79f5) | 0;
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), 1 | this.#state);
@@ -92,7 +93,7 @@ const formats = [
   '"%o"',
   '"%i%%"',
 ];
-/** Functions of one argument, and of two. */
+/** Library functions that are called with one argument. The two-argument list follows. */
 const one = [
   ...[
     'tonumber',
@@ -156,7 +157,7 @@ const two = [
   ],
 ];
 
-/** Of one argument, in programs with coroutines: anything may pause anywhere. */
+/** Extra one-argument functions for programs with coroutines, so that any expression may yield. */
 const pausing = ['yield', 'yield', 'yield', 'wrap', 'create', 'status'];
 
 class Writer {
@@ -168,7 +169,7 @@ class Writer {
     this.#one = pauses ? [...one, ...pausing.map((name) => `coroutine.${name}`)] : one;
   }
 
-  /** A number, text or anything, from a name or a literal. */
+  /** Returns a random variable or literal. */
   #leaf(): string {
     const dice = this.#dice;
     return dice.pick([numbers, strings, others][dice.below(3)] ?? []);
@@ -242,7 +243,7 @@ class Writer {
   }
 }
 
-/** `t` and `o` are shown in the order in which Lua walks through them. */
+/** `show` prints the tables `t` and `o` in iteration order, so that order is compared too. */
 const prologue = `local shown = {}
 local function show(v, depth)
   if type(v) ~= 'table' then return type(v) == 'function' and 'function' or type(v) .. ':' .. tostring(v) end
@@ -263,7 +264,7 @@ local o = setmetatable({v = 1}, {__index = function(_, k) return k end, __add = 
 
 const plainTry = `local function try(run) note(pcall(run, 1, '2')) end
 `;
-/** Each part is a coroutine, and goes on a few times. */
+/** Runs each part as a coroutine and resumes it a few times. */
 const pausingTry = `local function try(run)
   local co = coroutine.create(run)
   for i = 1, 5 do
@@ -273,7 +274,7 @@ const pausingTry = `local function try(run)
 end
 `;
 
-/** Every fourth has coroutines. */
+/** Every fourth seed produces a program that uses coroutines. */
 export function randomScript(seed: number): string {
   const pauses = seed % 4 === 0;
   const writer = new Writer(seed, pauses);

@@ -3,7 +3,7 @@ import { describeWith } from '../../support/server-process.ts';
 import { answerHere, comparable, RedisEngine } from './engines.ts';
 import { randomScript } from './random-script.ts';
 
-/** `npm run fuzz:lua` has more of them. */
+/** Use `npm run fuzz:lua` for longer runs. */
 const runs = 1000;
 
 describeWith('redis-server', 'random Lua programs', () => {
@@ -13,7 +13,7 @@ describeWith('redis-server', 'random Lua programs', () => {
   });
   after(() => redis?.remove());
 
-  it('give the same here and on redis-server', async () => {
+  it('returns the same reply as redis-server for every generated program', async () => {
     for (let seed = 1; seed <= runs; seed += 1) {
       const script = randomScript(seed);
       const theirs = comparable(await redis.run(script));

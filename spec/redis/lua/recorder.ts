@@ -1,7 +1,7 @@
 /**
- * Stands between an application and redis-server, and writes down every script that runs: its inputs,
- * the commands that it calls with their replies, and what it answers. To learn that, it has the
- * server run the script with a `redis` around it that keeps a log.
+ * A proxy between an application and redis-server that records every script execution: its inputs,
+ * the commands it calls with their replies, and its result. Each script is wrapped with a logging
+ * replacement for the `redis` library.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -19,24 +19,27 @@ export interface Recording {
   readonly argv: readonly Buffer[];
   readonly calls: readonly { readonly args: readonly string[]; readonly reply: CommandReply }[];
   readonly protocol: Protocol;
-  /** As the server sent it. */
+  /** The script's result, as raw RESP. */
   readonly answer: string;
 }
 
-/** What became of a reply: what the application gets. */
+/** Transforms a server reply into the reply that the application receives. */
 type Reading = (reply: Buffer) => Buffer;
 
 const asItIs: Reading = (reply) => reply;
 
 interface Connection {
   protocol: Protocol;
-  /** For the replies that are still to come. */
+  /** One transform for each outstanding reply. */
   readonly readings: Reading[];
-  /** Of the commands since MULTI. */
+  /** Transforms for the commands queued since MULTI. */
   queued: Reading[] | undefined;
 }
 
-/** Lines of the script keep their numbers; numbers are logged with all their digits. */
+/**
+ * The wrapper adds no lines before the script, so line numbers are preserved. Numbers are logged at
+ * full precision.
+ */
 const before =
   'local __log, __redis = {}, redis local function __run(...) local reply = __redis.pcall(...) ' +
   'local args = {...} for i, v in ipairs(args) do if type(v) == "number" then ' +
@@ -103,7 +106,7 @@ export class Recorder {
     });
   }
 
-  /** The request as the server gets it; the connection learns what to do with the reply. */
+  /** Returns the request to send to the server, and queues a transform for its reply. */
   #sent(request: readonly Buffer[], connection: Connection): Buffer {
     const [name, first = Buffer.alloc(0), second] = request;
     const command = `${name}`.toLowerCase();
@@ -131,7 +134,7 @@ export class Recorder {
   }
 
   #record(source: Buffer, request: readonly Buffer[], reply: Buffer, protocol: Protocol): Buffer {
-    // An error has ended the script, and the log with it.
+    // The script failed, so its log was not returned.
     if (reply[0] !== 0x2a) return reply;
     const answerEnd = replyEnd(reply, reply.indexOf('\r\n') + 2);
     const answer = reply.subarray(reply.indexOf('\r\n') + 2, answerEnd);
@@ -152,7 +155,7 @@ export class Recorder {
   }
 }
 
-/** The replies in an EXEC, each as it is read. */
+/** Applies the queued transforms to the items of an EXEC reply. */
 function eachItem(reply: Buffer, readings: readonly Reading[]): Buffer {
   let at = reply.indexOf('\r\n') + 2;
   const parts = [reply.subarray(0, at)];
@@ -172,7 +175,10 @@ function replyEnd(bytes: Buffer, from: number): number {
   return decoded(bytes, from)[1];
 }
 
-/** The reply that begins at `from`, and where it ends. Scripts get those of RESP2, or a null. */
+/**
+ * Decodes the reply at `from` and returns it with its end offset. Scripts only see RESP2 types and
+ * null.
+ */
 function decoded(bytes: Buffer, from: number): [reply: CommandReply, end: number] {
   const lineEnd = bytes.indexOf('\r\n', from);
   const line = bytes.toString('latin1', from + 1, lineEnd);

@@ -12,7 +12,7 @@ import { root } from '../../support/root.ts';
 const word = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const command = fc.array(word, { minLength: 2, maxLength: 4 });
 
-/** Several commands become a transaction, and none an annotation. */
+/** Encodes multiple commands as a transaction, and an empty list as an annotation. */
 function encode(commands: readonly Buffer[][]): Buffer {
   if (commands.length === 0) return Buffer.from('#TS:1700000000\r\n');
   const requests = commands.length > 1 ? [['MULTI'], ...commands, ['exec']] : commands;

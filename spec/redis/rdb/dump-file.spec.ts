@@ -35,8 +35,8 @@ function read(file: Buffer, pieceBytes = 100): readonly DumpPart[] {
   return [...parts, ...reader.finish()];
 }
 
-describe('a file with all data', () => {
-  it('is read as it was written, whatever its pieces', () =>
+describe('RDB file', () => {
+  it('round-trips any dataset regardless of how the input is split', () =>
     fc.assert(
       fc.property(dataset, fc.integer({ min: 1, max: 500 }), (keys, pieceBytes) => {
         expect(read(fileOf(keys), pieceBytes)).to.deep.equal([{ library }, ...keys]);
@@ -44,19 +44,19 @@ describe('a file with all data', () => {
       { seed: 1 },
     ));
 
-  it('is refused if any byte is damaged or missing', () =>
+  it('rejects a file that is truncated or has any corrupt byte', () =>
     fc.assert(
       fc.property(dataset, fc.nat(), fc.integer({ min: 1, max: 255 }), (keys, at, by) => {
         const file = fileOf(keys);
         const place = at % file.length;
-        expect(() => read(file.subarray(0, place)), 'cut off').to.throw(CodecError);
+        expect(() => read(file.subarray(0, place)), 'truncated').to.throw(CodecError);
         file[place] = (file[place] as number) ^ by;
         expect(() => read(file), 'damaged').to.throw(CodecError);
       }),
       { seed: 1 },
     ));
 
-  it('is read from the latest Redis and Valkey, and refused from later ones', () => {
+  it('reads the newest supported Redis and Valkey versions and rejects later ones', () => {
     const beginning = (head: string): (() => readonly DumpPart[]) => {
       const file = fileOf([]);
       file.write(head, 'latin1');
@@ -71,7 +71,7 @@ describe('a file with all data', () => {
     expect(beginning('VALKYRIES')).to.throw(CodecError, 'no dump');
   });
 
-  it('says whether this server wrote it', () => {
+  it('detects whether a file was written by this server', () => {
     expect(isOwnFile(fileOf([]))).to.equal(true);
     expect(isOwnFile(Buffer.from('REDIS0010\xfa\x09redis-ver\x057.0.0', 'latin1'))).to.equal(false);
     expect(isOwnFile(Buffer.from('REDIS'))).to.equal(false);

@@ -50,7 +50,7 @@ const stream: fc.Arbitrary<RdbValue> = fc
           name: one,
           seenAtMs: given.deliveredAtMs,
         })),
-        // As they are read: consumer by consumer.
+        // Pending entries are decoded grouped by consumer, so use a single consumer.
         pending: given.pending.map((one) => ({
           id: one,
           consumer: given.consumers[0] ?? '',
@@ -79,12 +79,12 @@ function bytes(found: string): Buffer {
   return Buffer.from(found, 'latin1');
 }
 
-describe('a dump', () => {
-  it('has the CRC-64 of Redis', () => {
+describe('DUMP payload', () => {
+  it('computes the same CRC-64 as Redis', () => {
     expect(crc64Of(Buffer.from('123456789')).toString('hex')).to.equal('cad9b8c414d9c6e9');
   });
 
-  it('holds what it was made of', () => {
+  it('round-trips values of every type', () => {
     fc.assert(
       fc.property(value, (before) => {
         const dump = dumped(before);
@@ -95,7 +95,7 @@ describe('a dump', () => {
     );
   });
 
-  it('is known to be damaged whichever byte has changed, and cut short', () => {
+  it('detects truncation and any single corrupt byte', () => {
     fc.assert(
       fc.property(value, fc.nat(), fc.integer({ min: 1, max: 255 }), (before, place, change) => {
         const dump = dumped(before);
@@ -108,7 +108,7 @@ describe('a dump', () => {
     );
   });
 
-  it('that is wrong inside is refused, whatever it says', () => {
+  it('fails only with a CodecError on a malformed body with a valid checksum', () => {
     const types = fc.constantFrom(0, 1, 2, 3, 4, 5, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21);
     const damaged = fc.tuple(value, fc.nat(), fc.nat(255)).map(([before, place, byte]) => {
       const body = dumped(before).subarray(1, -10);
@@ -128,7 +128,7 @@ describe('a dump', () => {
     );
   });
 
-  it('of Redis 7.2 is read: a set in a listpack, a stream whose consumers were active', () => {
+  it('reads the Redis 7.2 encodings for listpack sets and stream consumer active times', () => {
     const set = new ListpackWriter()
       .string(Buffer.from('a'))
       .integer(-5)
@@ -156,7 +156,10 @@ describe('a dump', () => {
     });
   });
 
-  /** Entry 1-1 was given to a consumer; a producer has added the other one. */
+  /**
+   * A stream with two entries: 1-1 was delivered to a consumer, and the other was added by an
+   * idempotent producer.
+   */
   const latestStream = (pending: string): Buffer =>
     Buffer.from(
       'GwEQAAAAAAAAAAEAAAAAAAAAATU1AAAAEQACAQABAQGBYQIAAQIBAAEAAQEBBAEAAfQoPuCfogEAAAnf/wIBAYFrAo' +
@@ -164,7 +167,7 @@ describe('a dump', () => {
       'base64',
     );
 
-  it('can be written again, whatever instants and counts its stream has', () => {
+  it('clamps out-of-range times and counts in a stream so that it can be dumped again', () => {
     for (const [given, kept] of [
       [-1, 0],
       [2 ** 62, Number.MAX_SAFE_INTEGER],
@@ -181,7 +184,7 @@ describe('a dump', () => {
     }
   });
 
-  it('reads a stream of Redis 8.8', () => {
+  it('reads a stream written by Redis 8.8', () => {
     const dump = latestStream(
       'Sk+4J+iAQAAAQEBYyk+4J+iAQAAKT7gn6IBAAABAAAAAAAAAAEAAAAAAAAAAQBAZEBkAQFwAQFpgQAAAaKf4D4pAAEA' +
         'DgAr11gq1DDtkA==',
@@ -193,7 +196,7 @@ describe('a dump', () => {
     expect(value).to.have.nested.property('groups[0].pending[0].consumer', 'c');
   });
 
-  it('says what it is that is not supported', () => {
+  it('names the unsupported type in the error', () => {
     for (const [type, what] of [
       [7, 'module type AAAAAAAAA'],
       [28, 'array'],

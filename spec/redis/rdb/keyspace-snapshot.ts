@@ -6,7 +6,7 @@ import { RawClient, type RawReply } from '../../support/raw-client.ts';
 type Plain = string | number | null | Plain[];
 type Ask = (...args: readonly (string | number | Buffer)[]) => Promise<Plain[]>;
 
-/** The fixtures use no more than these. */
+/** Number of databases that the fixtures use. */
 const databases = 4;
 
 /** One sorted line per key: database, name, type, expiry time and value. */

@@ -1,11 +1,11 @@
 /**
- * Has a real server write the files in fixtures/NAME:
+ * Generates the files in fixtures/NAME by running a real Redis or Valkey server:
  *
  *   node --import ./scripts/typescript.mjs spec/redis/rdb/make-fixtures.ts NAME PATH-TO-SERVER
  *
  * The same data is stored as a dump, as an AOF with an RDB base and later commands, and as an AOF
- * rewritten as commands. keys.txt is what the server itself held. Commands that the server does
- * not know are printed and left out. Keys named `unsupported:*` cannot be loaded.
+ * rewritten as commands. keys.txt records the server's own keyspace. Commands that the server does
+ * not support are printed and skipped. Keys named `unsupported:*` cannot be loaded.
  */
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,9 +1,12 @@
-/** Dumps as older Redis wrote them, made by hand. Integers stand for themselves. */
+/**
+ * Builds DUMP payloads in the encodings of older Redis versions. Numeric entries use the integer
+ * encodings.
+ */
 import { crc64Of } from '../../../lib/redis/rdb/crc64.ts';
 
 type Entry = string | number | bigint;
 
-/** With the footer of a version. */
+/** Builds a DUMP payload with the given RDB version and a valid checksum. */
 export function payload(type: number, body: Buffer, version = 6): Buffer {
   const bytes = Buffer.concat([Buffer.of(type), body, Buffer.of(version, 0)]);
   return Buffer.concat([bytes, crc64Of(bytes)]);
@@ -66,7 +69,7 @@ function ziplistEntry(entry: Entry): Buffer {
   return Buffer.concat([head, text]);
 }
 
-/** Each value has an unused byte behind it. */
+/** Encodes a zipmap with one padding byte after each value. */
 export function zipmap(fields: readonly (readonly [string, string])[]): Buffer {
   const parts = fields.flatMap(([name, value]) => [
     Buffer.of(name.length),

@@ -1,4 +1,4 @@
-/** Lua source to a JavaScript function. V8 optimises it as any other. */
+/** Compiles Lua source to a JavaScript function, which V8 optimizes like any other code. */
 import { Script } from 'node:vm';
 import { SyntaxFault } from '../syntax/lexer.ts';
 import { parse } from '../syntax/parser.ts';
@@ -11,22 +11,25 @@ import { Emitter } from './statements.ts';
 
 export interface Compiled {
   readonly chunk: Chunk;
-  /** What is outside all functions, as a function. */
+  /** Returns the script's top-level code as a function. */
   main(keys: Value, argv: Value): LuaFunction;
 }
 
 export interface CompileOptions {
-  /** For what is outside all functions. */
+  /** The globals visible to top-level code, if they differ from those visible to functions. */
   readonly outerGlobals?: Table;
-  /** Its functions can pause, as they do where the source names coroutines; it costs time. */
+  /**
+   * Compiles functions so that they can yield, which is slower. This is automatic if the source
+   * mentions `coroutine`.
+   */
   readonly pauses?: boolean;
 }
 
 const operationNames = Object.keys(operations).join();
 
 /**
- * `name` as Lua takes it: `@user_script`. Throws a `SyntaxFault`. Globals that are there now are
- * the ones that the code will use.
+ * `name` is a Lua chunk name such as `@user_script`. Globals are bound at compile time. Throws a
+ * `SyntaxFault` if the source is invalid.
  */
 export function compile(
   source: string,
@@ -46,11 +49,11 @@ export function compile(
       `return function(K,A){return${body}}})`;
     const script = new Script(placement.place(text, chunk), { filename: chunk.file });
     const outer: Compiled['main'] = script.runInThisContext()(operations, constants.values);
-    // V8 reads the inner functions now, not when a script is deep in a run.
+    // Make V8 parse the inner functions now rather than on a deep stack during a run.
     outer(undefined, undefined);
     return { chunk, main: outer };
   } catch (error) {
-    // What is nested more deeply than V8 can read.
+    // A RangeError means that the code is nested too deeply for V8 to parse.
     if (!(error instanceof RangeError)) throw error;
     throw new SyntaxFault(`${chunk.name}: chunk has too many syntax levels`);
   }

@@ -1,34 +1,37 @@
 /**
- * Scripts cannot change globals, nor the tables of the libraries. So `string.format` is looked up
- * once, when a script is compiled.
+ * Resolves globals at compile time. Scripts cannot modify globals or library tables, so a name such
+ * as `string.format` is looked up only once.
  */
 import type { Expression } from '../syntax/tree.ts';
 import type { LuaFunction, Value } from '../values/value.ts';
 import { Table } from '../values/value.ts';
 
-/** Functions of libraries that always return one value, so that it need not be checked. */
+/**
+ * Library functions that always return exactly one value, so generated code can skip the check for
+ * multiple results.
+ */
 const singles = new WeakSet<LuaFunction>();
 
-/** Says so of a function, or of all functions of a library. */
+/** Marks every function in `library` as returning exactly one value. */
 export function single<T extends { readonly [name: string]: Value }>(library: T): T {
   for (const value of Object.values(library)) if (typeof value === 'function') singles.add(value);
   return library;
 }
 
 export interface Constant {
-  /** Its name in compiled code. */
+  /** The constant's identifier in generated code. */
   readonly name: string;
   readonly value: Value;
 }
 
-/** KEYS and ARGV, which are different in every run, under their names in compiled code. */
+/** The generated identifiers for KEYS and ARGV, which change on every run. */
 const inputs: ReadonlyMap<string, string> = new Map([
   ['KEYS', 'K'],
   ['ARGV', 'A'],
 ]);
 
 export class Constants {
-  /** What the code sees that is being written. */
+  /** The globals visible to the code currently being generated. */
   globals: Table;
   readonly #found = new Map<Value, Constant>();
   readonly #direct = new Set<string>();
@@ -45,7 +48,10 @@ export class Constants {
     return Array.from(this.#found.values(), ({ name }) => name).join();
   }
 
-  /** undefined: it is no constant, or there is no such global. */
+  /**
+   * Returns the constant that `expression` refers to, or undefined if it is not constant or the
+   * global does not exist.
+   */
   of(expression: Expression): Constant | undefined {
     const value = this.#valueOf(expression);
     return value === undefined ? undefined : this.keep(value);
@@ -56,7 +62,7 @@ export class Constants {
     return typeof value === 'function' && singles.has(value);
   }
 
-  /** Gives a value a name in the code. */
+  /** Registers a value as a constant and assigns it an identifier in the generated code. */
   keep(value: Value): Constant {
     const known = this.#found.get(value);
     if (known !== undefined) return known;
@@ -66,12 +72,15 @@ export class Constants {
     return constant;
   }
 
-  /** Whether this name in the code is a function that cannot pause. */
+  /** True if this generated identifier refers to a function that never yields. */
   runsThrough(name: string): boolean {
     return this.#direct.has(name);
   }
 
-  /** undefined: it is no input, or there are none. */
+  /**
+   * Returns the generated identifier for KEYS or ARGV. Returns undefined for other expressions, or
+   * if these globals do not exist.
+   */
   inputOf(expression: Expression): string | undefined {
     if (expression.kind !== 'global' || this.globals.field(expression.name) === undefined) {
       return undefined;

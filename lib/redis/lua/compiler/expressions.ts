@@ -1,7 +1,7 @@
 /**
- * Expressions as JavaScript. Only generated names, numbers and escaped strings get into the code:
- * `v1` a local, `t1` a value that is held for a moment, `g1` a constant, `K` and `A` the tables
- * KEYS and ARGV, `rest` the array that `...` is.
+ * Generates JavaScript for Lua expressions. The output contains only generated names, numbers and
+ * escaped strings: `v1` is a local, `t1` a temporary, `g1` a constant, `K` and `A` are KEYS and
+ * ARGV, and `rest` is the vararg array.
  */
 import {
   type Binary,
@@ -20,7 +20,10 @@ import type { Constants } from './constants.ts';
 import { isPlain, labelOf, numeral, quoted, typeOf } from './facts.ts';
 import type { Placement } from './placement.ts';
 
-/** The operator for two numbers, if JavaScript has the same, and the function for anything. */
+/**
+ * Maps each Lua operator to its JavaScript equivalent for numbers, if any, and to the runtime
+ * function for all other types.
+ */
 const operators: ReadonlyMap<string, readonly [fast: string, any: string]> = new Map([
   ['+', ['+', 'add']],
   ['-', ['-', 'subtract']],
@@ -38,15 +41,15 @@ export abstract class ExpressionEmitter {
   protected readonly constants: Constants;
   protected readonly placement: Placement;
   protected abstract readonly owner: FunctionNode;
-  /** Names for values that are held for a moment, in the function that is being written. */
+  /** Current and peak number of temporaries in the function being generated. */
   protected held = 0;
   protected heldMost = 0;
-  /** The most arguments that the function passes at once. */
+  /** Largest argument count of any call in the function being generated. */
   protected argsMost = 0;
-  /** The zero that the function has among its constants. */
+  /** The first zero literal (0 or -0) in the function being generated. */
   protected zero: number | undefined;
 
-  /** The code may run in coroutines: its functions can pause, and so can their calls. */
+  /** True if the code may run in a coroutine, so its functions and calls must be able to yield. */
   protected readonly pauses: boolean;
 
   constructor(constants: Constants, placement: Placement, pauses: boolean) {
@@ -57,7 +60,7 @@ export abstract class ExpressionEmitter {
 
   protected abstract functionText(node: FunctionNode): string;
 
-  /** Exactly one value. */
+  /** Generates code that evaluates to exactly one value. */
   value(expression: Expression): string {
     switch (expression.kind) {
       case 'nil':
@@ -99,14 +102,17 @@ export abstract class ExpressionEmitter {
     }
   }
 
-  /** Functions keep each constant once, and to Lua -0 is the same as 0: the first one stays. */
+  /**
+   * Lua deduplicates a function's constants and considers -0 equal to 0, so the first zero literal
+   * wins.
+   */
   #asStored(value: number): number {
     if (value !== 0) return value;
     this.zero ??= value;
     return this.zero;
   }
 
-  /** Whether it is neither nil nor false. */
+  /** Generates a truthiness test: the value is neither nil nor false. */
   test(expression: Expression): string {
     if (expression.kind === 'one' && !isOpen(expression.operand)) {
       return this.test(expression.operand);
@@ -119,13 +125,16 @@ export abstract class ExpressionEmitter {
     return this.holding([expression], ([value]) => `${value}!==undefined&&${value}!==false`);
   }
 
-  /** All that an open expression gives, as `Results`. */
+  /** Generates code for all values of a call or vararg expression, as `Results`. */
   protected results(expression: Expression): string {
     if (expression.kind === 'call' || expression.kind === 'method') return this.call(expression);
     return expression.kind === 'rest' ? 'rest' : this.value(expression);
   }
 
-  /** An expression that may have several values, and not only one as functions of libraries do. */
+  /**
+   * True if the expression may produce multiple values. Excludes library functions known to return
+   * exactly one.
+   */
   protected isOpen(expression: Expression | undefined): expression is Expression {
     return expression !== undefined && isOpen(expression) && !this.#isSingle(expression);
   }
@@ -134,13 +143,18 @@ export abstract class ExpressionEmitter {
     return expressions.map((expression) => this.value(expression)).join();
   }
 
-  /** The place of an operator, with the names of its operands. */
+  /**
+   * Returns a marker that records an operation's source line and operand names for error messages.
+   */
   protected at(line: number, ...operands: readonly Expression[]): string {
     const names = operands.map((operand) => labelOf(operand, this.owner));
     return this.placement.site({ line, names });
   }
 
-  /** Evaluates what cannot be written twice once, from the left, and goes on with their names. */
+  /**
+   * Evaluates expressions that are unsafe to duplicate into temporaries, left to right, and passes
+   * their names to `write`.
+   */
   protected holding(
     expressions: readonly Expression[],
     write: (values: readonly string[]) => string,
@@ -161,12 +175,18 @@ export abstract class ExpressionEmitter {
     return `(${[...setup, text].join()})`;
   }
 
-  /** A local of the function itself, which Lua reads when all other operands are there. */
+  /**
+   * True for a local of the current function. Lua reads such a local only after evaluating the
+   * other operands.
+   */
   protected isLate(expression: Expression): boolean {
     return expression.kind === 'local' && expression.variable.owner === this.owner;
   }
 
-  /** Operands from the left, but those that are late last: the others may have changed them. */
+  /**
+   * Evaluates operands left to right but reads locals last, as Lua does, because other operands may
+   * assign to them.
+   */
   protected operands(
     expressions: readonly Expression[],
     write: (values: readonly string[]) => string,
@@ -232,7 +252,7 @@ export abstract class ExpressionEmitter {
       : `(${areNumbers.join('&&')}?${a}${fast}${b}:${any}(${a},${b}))`;
   }
 
-  /** `a .. b .. c` is one operation. */
+  /** Compiles a chain such as `a .. b .. c` as a single operation. */
   #concatenation({ left, right, line }: Binary): string {
     const parts = [left];
     let rest = inner(right);
@@ -254,7 +274,7 @@ export abstract class ExpressionEmitter {
       const list = `[${this.list(closed.map(({ value }) => value))}]`;
       return open === undefined ? `new Table(${list})` : `listOf(${list},${rest})`;
     }
-    // As the source has them, for evaluating one may change another.
+    // Keep the source order, because evaluating one item may affect another.
     const kinds = closed.map(({ key }) => (key === undefined ? 'i' : this.isLate(key) ? 'l' : 'k'));
     const values = closed.flatMap(({ key, value }, at) =>
       key === undefined ? [value] : kinds[at] === 'l' ? [value, key] : [key, value],
@@ -266,7 +286,7 @@ export abstract class ExpressionEmitter {
     return expression.kind === 'call' && this.constants.isSingle(expression.callee);
   }
 
-  /** A call and all that it returns, as `Results`. */
+  /** Generates a call that evaluates to all its return values, as `Results`. */
   protected call(call: Call | MethodCall, isTail = false): string {
     const { args, line } = call;
     const open = this.isOpen(args.at(-1));
@@ -282,7 +302,10 @@ export abstract class ExpressionEmitter {
     });
   }
 
-  /** Text that ends with a name or with `)`: V8 takes calls of either to stand elsewhere. */
+  /**
+   * Generates the callee, which ends with an identifier or `)`. V8 reports a different call
+   * position for each form.
+   */
   #callee(callee: Expression): string {
     const constant = this.constants.of(callee);
     if (typeof constant?.value === 'function') return constant.name;

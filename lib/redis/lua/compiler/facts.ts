@@ -1,9 +1,9 @@
-/** What is known of an expression before it runs. */
+/** Static analysis of Lua expressions, and formatting of literals. */
 import { type Expression, type FunctionNode, isOpen } from '../syntax/tree.ts';
 
 export type StaticType = 'number' | 'string' | 'boolean' | 'nil' | 'any';
 
-/** Longer strings are compared by a function, which takes fuel for it. */
+/** Longer strings are compared by a runtime function, which charges fuel for the work. */
 const shortChars = 1000;
 const comparisons = new Set(['==', '~=', '<', '<=', '>', '>=']);
 
@@ -29,12 +29,12 @@ export function typeOf(expression: Expression): StaticType {
   }
 }
 
-/** It costs nothing and changes nothing, so it may be written twice. */
+/** True if the expression is cheap and has no side effects, so it can be emitted twice. */
 export function isPlain(expression: Expression): boolean {
   return expression.kind === 'local' || expression.kind === 'number';
 }
 
-/** What messages call it: `local 'x'`; '' where it has no name. */
+/** Returns the expression's name for error messages, such as `local 'x'`, or '' if it has none. */
 export function labelOf(expression: Expression, owner: FunctionNode): string {
   switch (expression.kind) {
     case 'local': {
@@ -54,7 +54,7 @@ export function labelOf(expression: Expression, owner: FunctionNode): string {
   }
 }
 
-/** A string as JavaScript source: nothing but printable ASCII, whatever it holds. */
+/** Returns a JavaScript string literal that contains only printable ASCII. */
 export function quoted(text: string): string {
   const escaped = text.replace(
     /[^ !#-[\]-~]/g,

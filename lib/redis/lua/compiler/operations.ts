@@ -1,4 +1,4 @@
-/** What compiled code calls, under the names that it uses. */
+/** Runtime support for compiled scripts. Generated code refers to these functions by name. */
 import { callable, callSpread, metamethod, overflow } from '../values/call.ts';
 import { pausable, started, startedSpread } from '../values/coroutine.ts';
 import { failCall } from '../values/failure.ts';
@@ -37,7 +37,7 @@ import {
   type Value,
 } from '../values/value.ts';
 
-/** `object:name` */
+/** Resolves the method for a call of the form `object:name()`. */
 function method(object: Value, name: string): LuaFunction {
   const found = object instanceof Table ? field(object, name) : indexThrough(object, name, 0);
   if (typeof found === 'function') return found;
@@ -45,15 +45,17 @@ function method(object: Value, name: string): LuaFunction {
   return () => failCall(found);
 }
 
-/** `{a, b, f()}` */
+/** Builds a table from a constructor without keys, such as `{a, b, f()}`. */
 function listOf(items: Value[], rest: Results): Table {
   for (const value of all(rest)) items.push(value);
   return new Table(items);
 }
 
 /**
- * `{a, k = b, c}`: for each item an `i` and its value, or a `k`, its key and its value, or an `l`,
- * its value and its key, which is late. Items without a key win over keys that mean the same place.
+ * Builds a table from a constructor such as `{a, k = b, c}`. `kinds` has one letter per item that
+ * describes its entries in `values`: `i` for a positional value, `k` for a key and then a value,
+ * and `l` for a value and then a late-read key. Positional items override explicit keys with the
+ * same index.
  */
 function tableOf(kinds: string, values: readonly Value[], rest: Results): Table {
   const items: Value[] = [];
@@ -75,7 +77,7 @@ function tableOf(kinds: string, values: readonly Value[], rest: Results): Table 
   return table;
 }
 
-/** The table `arg` of Lua 5.0. */
+/** Builds the Lua 5.0-style `arg` table of a vararg function. */
 function argOf(rest: readonly Value[]): Table {
   const table = new Table([...rest]);
   table.set('n', rest.length);

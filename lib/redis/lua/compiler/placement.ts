@@ -1,22 +1,22 @@
 /**
- * Text that is being put together does not know yet at which column it will stand. So a mark goes
- * with it, and is taken out again when the whole is there.
+ * Maps generated code back to Lua source positions. A fragment's final column is unknown while the
+ * code is being assembled, so fragments carry markers that are resolved and removed at the end.
  */
 import type { Chunk, Site } from '../values/chunk.ts';
 
-/** Compiled code is ASCII, so nothing in it looks like this. */
+/** Generated code is pure ASCII, so it cannot contain this pattern by accident. */
 const mark = /¦(\d+)¦/g;
 
 export class Placement {
   readonly #marked: (Site | number)[] = [];
 
-  /** What follows it in the code is this place of the source. */
+  /** Returns a marker that attributes the following code to `site`. */
   site(site: Site): string {
     this.#marked.push(site);
     return `¦${this.#marked.length - 1}¦`;
   }
 
-  /** A number that is known later. */
+  /** Returns a placeholder for a number that will be set later. */
   number(): { readonly text: string; set(value: number): void } {
     const at = this.#marked.length;
     this.#marked.push(0);
@@ -28,7 +28,7 @@ export class Placement {
     };
   }
 
-  /** The code without marks; the chunk learns where its sites are. */
+  /** Returns the code with all markers resolved, and records the column of each site in `chunk`. */
   place(text: string, chunk: Chunk): string {
     const parts: string[] = [];
     let column = 1;

@@ -1,4 +1,4 @@
-/** Statements and functions as JavaScript. */
+/** Generates JavaScript for Lua statements and functions. */
 import type {
   Expression,
   FunctionNode,
@@ -15,9 +15,9 @@ import { labelOf, quoted, typeOf } from './facts.ts';
 import type { Placement } from './placement.ts';
 
 const takeFuel = 'if(--m.fuel<0)refuel();';
-/** Words of stack that a function takes whatever it does. */
+/** Fixed stack cost of a function call, in words. */
 const wordsPerFunction = 24;
-/** As a generator, with the steps that lead into it. */
+/** Fixed stack cost of a function compiled as a generator, including the frames that drive it. */
 const wordsPerPausable = 48;
 
 type Of<Kind extends Statement['kind']> = Extract<Statement, { kind: Kind }>;
@@ -25,9 +25,9 @@ type Of<Kind extends Statement['kind']> = Extract<Statement, { kind: Kind }>;
 export interface Surroundings {
   readonly constants: Constants;
   readonly placement: Placement;
-  /** What functions see that stand in the main one. */
+  /** The globals visible to functions nested in the top-level code. */
   readonly globals: Table;
-  /** See `ExpressionEmitter`. */
+  /** True if functions must be able to yield; see `ExpressionEmitter`. */
   readonly pauses: boolean;
 }
 
@@ -35,7 +35,10 @@ export class Emitter extends ExpressionEmitter {
   readonly #main: FunctionNode;
   readonly #globals: Table;
   protected owner: FunctionNode;
-  /** Words of stack that the function takes; undefined: it calls nothing and is not counted. */
+  /**
+   * Generated expression for the current function's stack cost in words. Undefined for a leaf
+   * function, which is not counted.
+   */
   #words: string | undefined;
   #names = 0;
 
@@ -77,7 +80,7 @@ export class Emitter extends ExpressionEmitter {
     return this.pauses ? `(pausable(function*${text}))` : `(function${text})`;
   }
 
-  /** What belongs to the function that is being written. */
+  /** Per-function emitter state, saved and restored around nested functions. */
   get #state() {
     const { owner, held, heldMost, argsMost, zero } = this;
     return { owner, held, heldMost, argsMost, zero, words: this.#words };
@@ -144,7 +147,10 @@ export class Emitter extends ExpressionEmitter {
     return `[${this.list(values.slice(0, -1))}].concat(${this.results(last)})`;
   }
 
-  /** `count` values of a list, each as text; what may fail or call is done in any case. */
+  /**
+   * Adjusts an expression list to at least `count` values. Surplus expressions are kept because
+   * they may have side effects.
+   */
   #adjusted(values: readonly Expression[], count: number): { before: string; texts: string[] } {
     const last = values.at(-1);
     if (values.length < count && last !== undefined && isOpen(last)) {
@@ -180,7 +186,10 @@ export class Emitter extends ExpressionEmitter {
     return `${this.operands([object, key, value], (operands) => `${place}(${operands.join()})`)};`;
   }
 
-  /** All is evaluated, from the left, before anything is stored, from the right. */
+  /**
+   * Generates a multiple assignment: all values are evaluated left to right, then stored right to
+   * left.
+   */
   #assignAll(targets: readonly Target[], values: readonly Expression[]): string {
     const set = new Set(targets.map((target) => target.kind === 'local' && target.variable));
     const places = targets.map((target) =>
@@ -196,7 +205,10 @@ export class Emitter extends ExpressionEmitter {
     return `{${setup}${before}${evaluated}${stores.reverse().join('')}}`;
   }
 
-  /** Where to store is evaluated first, but for late locals that the statement does not set. */
+  /**
+   * Evaluates the target's table and key up front, except for locals that the statement does not
+   * assign, which are read late.
+   */
   #place(
     { object, key, line }: Index,
     set: ReadonlySet<Variable | false>,
@@ -223,7 +235,10 @@ export class Emitter extends ExpressionEmitter {
     return texts.join('else ') + (otherwise ? `else{${this.#block(otherwise)}}` : '');
   }
 
-  /** A variable that the body sets, or that functions keep, is another one in every round. */
+  /**
+   * Generates a numeric `for`. Each iteration gets a fresh loop variable, because the body may
+   * assign or capture it.
+   */
   #for({ variable, from, to, by, body, line }: Of<'for'>): string {
     const name = this.#name();
     const counter = variable.isSet ? name : `v${variable.id}`;

@@ -1,4 +1,4 @@
-/** What functions of the libraries take for a number, a string, a table. Arguments count from 1. */
+/** Argument checks and conversions for Lua library functions. Argument numbers start at 1. */
 import { failArgument, failType } from '../values/failure.ts';
 import { numberText, toNumber } from '../values/numbers.ts';
 import { failSealed } from '../values/operators.ts';
@@ -9,14 +9,14 @@ export function numberArgument(value: Value, number: number): number {
   return typeof value === 'number' ? value : (toNumber(value) ?? failType(number, 'number', value));
 }
 
-/** As C turns a double into an integer of 64 bits. */
+/** Emulates a C cast from double to int64. */
 export function integerOf(value: number): number {
   return Math.abs(value) < 2 ** 63 ? Math.trunc(value) + 0 : -(2 ** 63);
 }
 
-/** As C turns a double into 64 bits without a sign. */
+/** Emulates a C cast from double to uint64. */
 export function unsignedOf(value: number): bigint {
-  // What is no number counts as one that is too small.
+  // The negated comparison also catches NaN, which converts like a value below the range.
   if (!(value >= 2 ** 63)) return BigInt.asUintN(64, BigInt(integerOf(value)));
   return value < 2 ** 64 ? BigInt(value) : 0n;
 }
@@ -25,7 +25,7 @@ export function integerArgument(value: Value, number: number): number {
   return integerOf(numberArgument(value, number));
 }
 
-/** An `int` of C: 32 bits. */
+/** Converts an argument to a 32-bit C `int`. */
 export function intArgument(value: Value, number: number): number {
   return integerArgument(value, number) | 0;
 }
@@ -39,7 +39,7 @@ export function tableArgument(value: Value, number: number): Table {
   return value instanceof Table ? value : failType(number, 'table', value);
 }
 
-/** A table that the function is going to change. */
+/** Checks that an argument is a table and is not read-only. */
 export function openTableArgument(value: Value, number: number): Table {
   const table = tableArgument(value, number);
   if (table.sealed) failSealed();
@@ -50,7 +50,7 @@ export function functionArgument(value: Value, number: number): LuaFunction {
   return typeof value === 'function' ? value : failType(number, 'function', value);
 }
 
-/** It may be nil, and must be there. */
+/** Checks that an argument was passed. An explicit nil is accepted. */
 export function requireArgument(args: readonly Value[], number: number): void {
   if (args.length < number) failArgument(number, 'value expected');
 }

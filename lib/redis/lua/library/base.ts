@@ -1,4 +1,4 @@
-/** The functions of Lua that are globals. */
+/** Lua's base library of global functions. */
 import { single } from '../compiler/constants.ts';
 import { invoke, metamethod, metatableOf } from '../values/call.ts';
 import { caught, fail, failArgument } from '../values/failure.ts';
@@ -21,12 +21,12 @@ import {
 } from '../values/value.ts';
 import { intArgument, requireArgument, stringArgument, tableArgument } from './arguments.ts';
 
-/** As many values as Lua's stack takes. */
+/** Maximum number of return values, matching Lua's stack limit. */
 export const resultsMax = 8000;
 
 const firstAddress = 0x7f0000000020;
 
-/** Addresses are given when they are asked for, so every run shows the same. */
+/** Assigns fake addresses on demand, so that `tostring` is deterministic across runs. */
 function addressOf(value: object): string {
   machine.addresses ??= new Map();
   const { addresses } = machine;
@@ -49,7 +49,7 @@ function succeeded(results: Results): readonly Value[] {
   return isList(results) ? [true, ...results] : [true, results];
 }
 
-/** Redis shows the message alone of an error that is a table with `err`. */
+/** As in Redis, an error table with an `err` field is reduced to its message. */
 const pcall: LuaFunction = (...args) => {
   const { depth } = machine;
   if (args.length === 0) return [false, 'attempt to call a boolean value'];
@@ -77,7 +77,7 @@ const xpcall: LuaFunction = (...args) => {
   }
 };
 
-/** A handler that fails gets its own error, so often. */
+/** Maximum number of times a failing `xpcall` handler is called with its own error. */
 const handlingsMax = 200;
 
 function handled(handler: Value, thrown: Value): Value {
@@ -127,7 +127,10 @@ const unpack: LuaFunction = (list, from, to) => {
 
 const digits = '0123456789abcdefghijklmnopqrstuvwxyz';
 
-/** As strtoul reads it: a sign, for 16 also 0x, and digits of that base, around which is space. */
+/**
+ * Parses like strtoul: optional surrounding whitespace, an optional sign, an optional 0x in base
+ * 16, and digits.
+ */
 function numberInBase(text: string, base: number): number | undefined {
   spend(text.length);
   const [, sign, body = ''] = /^[ \t-\r]*([+-]?)(\w+)[ \t-\r]*$/.exec(text) ?? [];
@@ -178,7 +181,10 @@ const ipairsStep: LuaFunction = (list, at) => {
   return value === undefined ? none : [number, value];
 };
 
-/** Kilobytes in use: nothing that a script may depend on. */
+/**
+ * Fixed memory usage reported to scripts, in kilobytes, so that they cannot depend on the real
+ * value.
+ */
 const memoryInUse = 100;
 
 export const base = {

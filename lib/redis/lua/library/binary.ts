@@ -1,4 +1,4 @@
-/** Numbers and strings of bytes. Strings have one code unit for each byte. */
+/** Converts between numbers and big-endian byte strings (one code unit per byte). */
 import { textFrom } from '../values/latin1.ts';
 
 const scratch = Buffer.alloc(8);
@@ -8,7 +8,7 @@ function written(write: () => void, length: number): string {
   return textFrom(scratch, 0, length);
 }
 
-/** The lowest bytes of an integer, most significant first. */
+/** Encodes the low `length` bytes of an integer in big-endian order. */
 export function integerBytes(value: number | bigint, length: number): string {
   const whole = BigInt.asUintN(64, BigInt(value));
   const bytes = written(() => scratch.writeBigUInt64BE(whole), 8);
@@ -20,7 +20,7 @@ export function floatBytes(value: number): string {
 }
 
 export function doubleBytes(value: number): string {
-  // NaN as processors make it.
+  // Use the NaN bit pattern that x86 arithmetic produces.
   return Number.isNaN(value)
     ? '\xff\xf8\0\0\0\0\0\0'
     : written(() => scratch.writeDoubleBE(value), 8);
@@ -32,7 +32,7 @@ function read(bytes: string): Buffer {
   return scratch;
 }
 
-/** Most significant byte first; of more than 8 bytes the last 8. */
+/** Decodes a big-endian unsigned integer, using only the last 8 bytes of longer input. */
 export function numberOf(bytes: string): bigint {
   return read(bytes).readBigUInt64BE();
 }

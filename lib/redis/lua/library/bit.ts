@@ -1,9 +1,12 @@
-/** The library `bit`: integers of 32 bits, whatever comes in. */
+/** Lua's `bit` library. All arguments are converted to 32-bit integers. */
 import { single } from '../compiler/constants.ts';
 import type { Value } from '../values/value.ts';
 import { numberArgument } from './arguments.ts';
 
-/** Added to a double, it leaves the number rounded in the lowest bits, ties to even. */
+/**
+ * Adding this to a double leaves the rounded integer (ties to even) in the low bits of the
+ * mantissa.
+ */
 const rounder = 2 ** 52 + 2 ** 51;
 const double = new Float64Array(1);
 const halves = new Int32Array(double.buffer);
@@ -16,7 +19,7 @@ function bits(value: Value, number: number): number {
 function folded(join: (a: number, b: number) => number) {
   return (...values: Value[]): number => {
     let joined = bits(values[0], 1);
-    // From the last one, which shows in the message if several are wrong.
+    // Iterate backwards, so that the error names the last invalid argument.
     for (let at = values.length; at > 1; at -= 1) joined = join(joined, bits(values[at - 1], at));
     return joined;
   };
@@ -26,7 +29,7 @@ function shifted(shift: (value: number, by: number) => number) {
   return (value: Value, by: Value): number => shift(bits(value, 1), bits(by, 2) & 31) | 0;
 }
 
-/** Upper case if the number of digits is negative. */
+/** A negative digit count selects upper case. */
 function tohex(value: Value, ...digits: Value[]): string {
   const given = bits(value, 1);
   const count = digits.length === 0 ? 8 : bits(digits[0], 2);

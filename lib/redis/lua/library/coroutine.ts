@@ -1,4 +1,4 @@
-/** The library `coroutine`. */
+/** Lua's `coroutine` library. */
 
 import { position } from '../values/call-stack.ts';
 import { Coroutine, pause } from '../values/coroutine.ts';
@@ -7,7 +7,7 @@ import { machine } from '../values/machine.ts';
 import { isText, textOf } from '../values/numbers.ts';
 import { all, LuaError, type LuaFunction, type Results, type Value } from '../values/value.ts';
 
-/** Functions of libraries cannot be coroutines. */
+/** The body must be a Lua function, not a library function. */
 function create(body: Value): Coroutine {
   const isLua = typeof body === 'function' && body.pausing !== undefined && body !== pause;
   return isLua ? new Coroutine(body) : failArgument(1, 'Lua function expected');

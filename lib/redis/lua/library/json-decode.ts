@@ -1,4 +1,4 @@
-/** cjson.decode, with its messages: what was expected, what was found, and where. */
+/** Implements cjson.decode, including cjson's error messages. */
 import { enter, leave } from '../values/call.ts';
 import { fail } from '../values/failure.ts';
 import { textFrom } from '../values/latin1.ts';
@@ -11,10 +11,10 @@ import type { JsonSettings } from './json-settings.ts';
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
 const blank = /[ \t\n\r]*/y;
-/** What C's strtod takes, where cjson asks it. */
+/** The number syntax that cjson accepts through C's strtod. */
 const numeral =
   /[-+]?(?:0x[\da-f]+(?:\.[\da-f]*)?(?:p[-+]?\d+)?|\d+\.?\d*(?:e[-+]?\d+)?|inf(?:inity)?|nan)/iy;
-/** How numbers begin that are none in strict JSON. */
+/** Matches the start of numbers that strict JSON does not allow. */
 const invalidNumeral = /\+|-?(?:0[\dx]|inf|nan)/iy;
 const plainText = /[^"\\]*/y;
 const signs: { readonly [sign: string]: string } = {
@@ -67,7 +67,7 @@ export class JsonDecoder {
     return text;
   }
 
-  /** The next character that is not blank. */
+  /** Skips whitespace and returns the next character without consuming it. */
   #next(): string | undefined {
     this.#take(blank);
     return this.#text[this.#at];
@@ -161,7 +161,7 @@ export class JsonDecoder {
     return escapes[letter] ?? this.#invalid('invalid escape code', from);
   }
 
-  /** Two codes make one character beyond the first 65536. */
+  /** Decodes a Unicode escape to UTF-8, combining surrogate pairs. */
   #unicode(from: number): string {
     const code = this.#code(from);
     if (code < 0xd800 || code > 0xdfff) return utf8(code);
@@ -188,7 +188,7 @@ export class JsonDecoder {
     return fail(`Expected ${expected} but found ${this.#found(next)} at character ${at}`);
   }
 
-  /** What cjson calls the token that is next. */
+  /** Returns cjson's name for the next token, for error messages. */
   #found(next: string | undefined): string {
     if (next === undefined) return 'T_END';
     if (next === '"') this.#string();

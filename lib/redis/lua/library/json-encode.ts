@@ -1,4 +1,4 @@
-/** cjson.encode */
+/** Implements cjson.encode. */
 import { infiniteText } from '../../../base/double-text.ts';
 import { enter, leave } from '../values/call.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
@@ -19,7 +19,7 @@ const escapes: { readonly [char: string]: string } = {
   '\\': '\\\\',
   '/': '\\/',
 };
-/** Anything but printable ASCII without quote, slash and backslash, and the bytes above it. */
+/** Characters that must be escaped: ASCII control characters, quote, slash and backslash. */
 const special = /[^ !#-.0-[\]-~\x80-\xff]/;
 const allSpecial = new RegExp(special, 'g');
 const wordsPerLevel = 60;
@@ -101,7 +101,10 @@ class JsonEncoder {
     return refuse(key, 'table key must be a number or string');
   }
 
-  /** The highest index; -1: some key is no index, or the list would be mostly holes. */
+  /**
+   * Returns the table's highest index, or -1 if it must be encoded as an object because it has
+   * other keys or is too sparse.
+   */
   #listLength(table: Table): number {
     const { sparseRatio, sparseSafe, convertSparse } = this.#settings;
     if (table.keys.length === 0 && table.list.length > 0 && !table.list.includes(undefined)) {

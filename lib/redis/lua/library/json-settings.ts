@@ -1,4 +1,4 @@
-/** What scripts can set about cjson. */
+/** The cjson settings that scripts can change. */
 import { failArgument } from '../values/failure.ts';
 import { isTrue, type Results, type Value } from '../values/value.ts';
 import { intArgument, stringArgument } from './arguments.ts';
@@ -6,17 +6,17 @@ import { intArgument, stringArgument } from './arguments.ts';
 export interface JsonSettings {
   encodeDepth: number;
   decodeDepth: number;
-  /** Digits of a number. */
+  /** Number of significant digits in encoded numbers. */
   encodePrecision: number;
   encodeInvalidNumbers: boolean | 'null';
   decodeInvalidNumbers: boolean;
   keepBuffer: boolean;
-  /** Lists with more holes than items are objects instead of an error. */
+  /** If true, excessively sparse arrays are encoded as objects instead of raising an error. */
   convertSparse: boolean;
   sparseRatio: number;
-  /** Up to this length a list may have any holes. */
+  /** Arrays up to this length are never considered excessively sparse. */
   sparseSafe: number;
-  /** A script has called one of the functions that set them. */
+  /** True if a script has called a configuration function, so the settings need resetting. */
   areTouched: boolean;
 }
 
@@ -58,7 +58,10 @@ function isOn(value: Value, number: number): boolean {
   );
 }
 
-/** Functions that set what they are given, and return what is set. */
+/**
+ * Creates cjson's configuration functions. Each applies its arguments, if any, and returns the
+ * current setting.
+ */
 export function settingFunctions(settings: JsonSettings) {
   const touch = (args: readonly Value[], most: number): void => {
     checkCount(args, most);

@@ -1,4 +1,4 @@
-/** The library `cjson`. */
+/** Lua's `cjson` library. */
 import { single } from '../compiler/constants.ts';
 import { failArgument } from '../values/failure.ts';
 import { Table, Userdata, type Value } from '../values/value.ts';
@@ -11,7 +11,7 @@ const nothing = new Userdata(0);
 const settings = defaultSettings();
 const defaults = defaultSettings();
 
-/** Settings end with the script that made them. */
+/** Restores the default settings, so that one script's changes do not leak into the next. */
 export function resetJson(): void {
   if (settings.areTouched) Object.assign(settings, defaults);
 }

@@ -1,4 +1,4 @@
-/** loadstring and load: source that a script makes itself. */
+/** Implements `loadstring` and `load`, which compile Lua source at run time. */
 import { compile } from '../compiler/compile.ts';
 import { SyntaxFault } from '../syntax/lexer.ts';
 import { invoke } from '../values/call.ts';
@@ -8,11 +8,11 @@ import type { Table } from '../values/value.ts';
 import { first, LuaError, type LuaFunction, type Results, type Value } from '../values/value.ts';
 import { functionArgument, stringArgument } from './arguments.ts';
 
-/** What a source costs however short it is, and for each of its bytes. */
+/** Fuel charged for compiling: a fixed cost plus a cost per byte. */
 const stepsPerSource = 20_000;
 const stepsPerByte = 30;
 
-/** `globals`: what the source will see. */
+/** `globals` returns the environment for the loaded code. */
 export function loadingFunctions(globals: () => Table) {
   function load(source: string, name: string): Results {
     try {
@@ -41,7 +41,7 @@ export function loadingFunctions(globals: () => Table) {
   };
 }
 
-/** All pieces that a function gives, up to nil or an empty one. */
+/** Concatenates the pieces from a reader function until it returns nil or an empty string. */
 function allOf(read: LuaFunction): Results {
   let source = '';
   for (;;) {

@@ -1,4 +1,4 @@
-/** The library `math`. */
+/** Lua's `math` library. */
 import { single } from '../compiler/constants.ts';
 import { fail, failArgument } from '../values/failure.ts';
 import { machine } from '../values/machine.ts';
@@ -11,7 +11,7 @@ function unary(compute: (value: number) => number) {
 }
 
 function binary(compute: (a: number, b: number) => number) {
-  // Redis as it is built looks at the second argument first.
+  // The Redis binary checks the second argument first, which determines the error message.
   return (a: Value, b: Value): number => {
     const second = numberArgument(b, 2);
     return compute(numberArgument(a, 1), second);
@@ -31,7 +31,7 @@ function extreme(isBetter: (value: number, best: number) => boolean) {
 
 const degree = Math.PI / 180;
 
-/** The generator of Redis, which is POSIX' lrand48: a seed gives the same numbers as there. */
+/** Parameters of POSIX lrand48, which Redis uses, so the same seed gives the same sequence. */
 const multiplier = 0x5deece66dn;
 const increment = 0xbn;
 const stateMask = 2n ** 48n - 1n;
@@ -58,7 +58,7 @@ function randomseed(seed: Value): Results {
   return none;
 }
 
-/** Mantissa from 0.5 to 1, and exponent. */
+/** Splits a number into a mantissa with magnitude in [0.5, 1) and a binary exponent. */
 function frexp(value: Value): Results {
   const given = numberArgument(value, 1);
   if (given === 0 || !Number.isFinite(given)) return [given, 0];

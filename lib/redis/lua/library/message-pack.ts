@@ -1,4 +1,4 @@
-/** The library `cmsgpack`. */
+/** Lua's `cmsgpack` library. */
 import { single } from '../compiler/constants.ts';
 import { enter, leave } from '../values/call.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
@@ -10,13 +10,13 @@ import { intArgument, stringArgument } from './arguments.ts';
 import { resultsMax } from './base.ts';
 import { doubleBytes, doubleOf, floatBytes, floatOf, integerBytes, numberOf } from './binary.ts';
 
-/** Tables that lie deeper are nil. */
+/** Tables nested deeper than this are encoded as nil. */
 const levelsMax = 16;
 const nil = '\xc0';
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
 
-/** Marks for lengths, or numbers, of 1, 2, 4 and 8 bytes. */
+/** MessagePack type tags, each with the byte width of the length or integer that follows it. */
 type Marks = readonly (readonly [mark: number, bytes: number])[];
 
 const unsignedMarks: Marks = [
@@ -49,7 +49,7 @@ function byte(code: number): string {
   return String.fromCharCode(code & 255);
 }
 
-/** The value behind the first mark under which it fits. */
+/** Encodes `value` with the smallest tag that fits. */
 function marked(value: number, marks: Marks, bits = 8): string {
   const [mark, bytes] = marks.find((entry) => Math.abs(value) < 2 ** (bits * entry[1])) ?? [0, 0];
   return byte(mark) + integerBytes(value, bytes);
@@ -97,7 +97,7 @@ function packTable(table: Table, level: number): string {
   return bytes;
 }
 
-/** -1: the keys are not 1 to n. */
+/** Returns n if the table's keys are exactly 1 to n, otherwise -1. */
 function listLength(table: Table): number {
   let highest = 0;
   let count = 0;
@@ -110,7 +110,7 @@ function listLength(table: Table): number {
   return highest === count ? count : -1;
 }
 
-/** What is read from bytes, one value after the other. */
+/** Decodes consecutive MessagePack values from a byte string. */
 class Unpacker {
   readonly #bytes: string;
   at: number;
@@ -177,7 +177,10 @@ class Unpacker {
   }
 }
 
-/** Before the values it answers where to go on (-1: that was all), unless all is asked for. */
+/**
+ * Unpacks values. Unless `limit` and `offset` are both 0, the first result is the next offset, or
+ * -1 at the end of the input.
+ */
 function unpackFrom(bytes: string, limit: number, offset: number): Results {
   const { length } = bytes;
   const isAll = limit === 0 && offset === 0;

@@ -1,6 +1,7 @@
 /**
- * Lua's patterns, matched as Lua matches them: backtracking, from the left, with the same errors
- * at the same places. Positions count from 0. Every step takes fuel, every recursion depth.
+ * Lua pattern matching. It backtracks from left to right like the reference implementation and
+ * raises the same errors at the same points. Positions are zero-based. Each step consumes fuel, and
+ * recursion counts toward the stack limit.
  */
 import { overflow } from '../values/call.ts';
 import { fail } from '../values/failure.ts';
@@ -12,7 +13,7 @@ const [star, plus, minus, question, letterB, letterF] = codes('*+-?bf');
 const capturesMax = 32;
 const wordsPerLevel = 40;
 const setCharsPerStep = 8;
-/** Lengths of captures that have none. */
+/** Sentinel capture lengths for an unfinished capture and a position capture. */
 const unclosed = -1;
 const isPosition = -2;
 
@@ -20,7 +21,7 @@ function codes(text: string): number[] {
   return Array.from(text, (char) => char.charCodeAt(0));
 }
 
-/** A pattern ends at a zero, as strings in C do. */
+/** Truncates at the first NUL byte, as a C string would be. */
 export function untilZero(pattern: string): string {
   spendBytes(pattern.length);
   const zeroAt = pattern.indexOf('\0');
@@ -30,7 +31,7 @@ export function untilZero(pattern: string): string {
 export class Matcher {
   readonly text: string;
   readonly #pattern: string;
-  /** Where the captures begin, and how long they are. */
+  /** Start offset and length of each capture. */
   #starts: number[] = [];
   #lengths: number[] = [];
 
@@ -43,14 +44,14 @@ export class Matcher {
     return this.#pattern.charCodeAt(0) === caret;
   }
 
-  /** The end of the match that begins here; -1: there is none. */
+  /** Returns the end of the match that begins at `start`, or -1 if there is none. */
   matchAt(start: number, isAnchored: boolean): number {
     this.#starts = [];
     this.#lengths = [];
     return this.#match(start, isAnchored ? 1 : 0);
   }
 
-  /** What was captured; the whole match if the pattern captures nothing and `whole` is wanted. */
+  /** Returns the captures. If the pattern has none and `whole` is true, returns the whole match. */
   captures(start: number, end: number, whole: boolean): readonly Value[] {
     const count = this.#starts.length === 0 && whole ? 1 : this.#starts.length;
     return Array.from({ length: count }, (_, number) => this.capture(number, start, end));
@@ -66,7 +67,9 @@ export class Matcher {
     return length === isPosition ? from + 1 : this.text.slice(from, from + length);
   }
 
-  /** From this place of the text with the pattern from `at`. */
+  /**
+   * Matches the text at `from` against the pattern at `at`. Returns the end of the match, or -1.
+   */
   #match(from: number, at: number): number {
     machine.depth += wordsPerLevel;
     if (machine.depth > depthMax) overflow();
@@ -142,7 +145,10 @@ export class Matcher {
     return end;
   }
 
-  /** `%b()`, `%f[set]`, `%1`: where the text goes on. */
+  /**
+   * Matches `%b()`, `%f[set]` or a back-reference such as `%1`. Returns the next text position, or
+   * -1.
+   */
   #special(place: number, item: number, kind: number): number {
     if (kind === letterB) return this.#balanced(place, item + 1);
     if (kind === letterF) return this.#frontier(place, item + 1);
@@ -185,7 +191,7 @@ export class Matcher {
     return !this.#inSet(before, item, end) && this.#inSet(here, item, end) ? place : -1;
   }
 
-  /** As many as there are, then fewer. */
+  /** Matches `*` and `+`: takes as many repetitions as possible, then backtracks. */
   #most(place: number, item: number, end: number, atLeastOne: boolean): number {
     let count = 0;
     for (; this.#matchesItem(place + count, item, end); step()) count += 1;
@@ -196,7 +202,7 @@ export class Matcher {
     return -1;
   }
 
-  /** None, then more. */
+  /** Matches `-`: takes as few repetitions as possible. */
   #least(place: number, item: number, end: number): number {
     for (let at = place; ; at += 1) {
       const found = this.#match(at, end + 1);
@@ -205,7 +211,7 @@ export class Matcher {
     }
   }
 
-  /** Behind a character, a class or a set. */
+  /** Returns the pattern offset after the character, class or set at `item`. */
   #itemEnd(item: number): number {
     const pattern = this.#pattern;
     const code = pattern.charCodeAt(item);
@@ -232,7 +238,7 @@ export class Matcher {
     return expected === bracket ? this.#inSet(code, item, end) : expected === code;
   }
 
-  /** `item` is the opening bracket, `end` behind the closing one. */
+  /** Tests membership in a set. `item` is the offset of `[`, and `end` is the offset after `]`. */
   #inSet(code: number, item: number, end: number): boolean {
     const pattern = this.#pattern;
     const isOpposite = pattern.charCodeAt(item + 1) === caret;
@@ -252,7 +258,7 @@ export class Matcher {
   }
 }
 
-/** One value as it is, several as a list. */
+/** Converts a list of values to `Results`, unwrapping a single value. */
 export function asResults(values: readonly Value[]): Results {
   return values.length === 1 ? values[0] : values;
 }
@@ -261,7 +267,7 @@ type Test = (code: number) => boolean;
 const isLower: Test = (code) => code >= 97 && code <= 122;
 const isUpper: Test = (code) => code >= 65 && code <= 90;
 const isLetter: Test = (code) => isLower(code | 32) && code < 128;
-/** `%a`, `%d`, ... as C's <ctype.h> has them where no locale is set. */
+/** Character classes (`%a`, `%d`, ...) follow <ctype.h> in the C locale. */
 const isDigit: Test = (code) => code >= 48 && code <= 57;
 
 const classes: { readonly [letter: string]: Test } = {
@@ -277,7 +283,7 @@ const classes: { readonly [letter: string]: Test } = {
   z: (code) => code === 0,
 };
 
-/** By the code of its letter: one bit for each of the 256 bytes that belong to it. */
+/** A 256-entry membership table for each class, indexed by the character code of its letter. */
 const members: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 }, (_, letter) => {
   const test = classes[String.fromCharCode(letter).toLowerCase()];
   if (test === undefined) return undefined;
@@ -285,7 +291,7 @@ const members: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 },
   return Uint8Array.from({ length: 256 }, (_, code) => (test(code) === isOpposite ? 0 : 1));
 });
 
-/** Whether a byte is what `%` and this letter mean; any other sign means itself. */
+/** True if the byte belongs to the class `%letter`. Any other escaped character matches itself. */
 function isInClass(code: number, letter: number): boolean {
   const known = members[letter];
   return known === undefined ? letter === code : known[code] === 1;

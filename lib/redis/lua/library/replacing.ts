@@ -1,13 +1,18 @@
-/** Replacing in strings of any length. */
+/** Regular expression replacement that is safe for very long strings. */
 
 import { failMemory } from '../values/failure.ts';
 import { spend, stringBytesMax } from '../values/machine.ts';
 
-/** V8 finds all matches in a text before it replaces the first, and dies of too many. */
+/**
+ * V8 collects all matches before replacing any and crashes if there are too many, so the text is
+ * processed in slices.
+ */
 const sliceBytes = 64 * 1024;
 const stepsPerMatch = 5;
 
-/** The text is cut anywhere, so a match must be replaced by what its parts would be. */
+/**
+ * Slices may split a match, so `replace` must give the same result for a match as for its parts.
+ */
 export function replacedAll(text: string, all: RegExp, replace: (match: string) => string): string {
   const paid = (match: string): string => {
     spend(stepsPerMatch);

@@ -1,6 +1,6 @@
 /**
- * table.sort: the quicksort of Lua itself, so that scripts see the same comparisons, and equal
- * elements come out in the same order.
+ * Implements table.sort with Lua's own quicksort, so that comparators see the same calls and equal
+ * elements end up in the same order.
  */
 import { enter, invoke, leave } from '../values/call.ts';
 import { fail } from '../values/failure.ts';
@@ -45,7 +45,7 @@ class Sorting {
       if (!this.#order(low, at)) this.#order(at, high);
       if (high - low === 2) return;
       const border = this.#partition(low, high, at);
-      // The smaller part by recursion, so that it is never deep.
+      // Recurse into the smaller side to bound the stack depth.
       if (border - low < high - border) {
         this.sort(low, border - 1);
         low = border + 1;
@@ -56,14 +56,14 @@ class Sorting {
     }
   }
 
-  /** Changes the two if they are the wrong way round. */
+  /** Swaps two items if they are out of order. Returns true if it swapped them. */
   #order(low: number, high: number): boolean {
     const isWrong = this.#isLess(this.#items[high], this.#items[low]);
     if (isWrong) this.#swap(low, high);
     return isWrong;
   }
 
-  /** What is less than the pivot goes below its place, which is the result. */
+  /** Partitions the range around the pivot and returns the pivot's final index. */
   #partition(low: number, high: number, middle: number): number {
     spend(high - low);
     const pivot = this.#items[middle];

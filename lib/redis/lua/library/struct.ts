@@ -1,4 +1,4 @@
-/** The library `struct`: values to bytes and back, by a format as `>I2s`. */
+/** Lua's `struct` library, which packs and unpacks binary data using a format such as `>I2s`. */
 import { single } from '../compiler/constants.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { bytesFrom, textFrom } from '../values/latin1.ts';
@@ -20,7 +20,7 @@ const sizes: { readonly [option: string]: number } = {
   x: 1,
   s: 0,
 };
-/** The number of an option that takes one and has none. */
+/** Default sizes for options whose numeric suffix is omitted. */
 const usual: { readonly [option: string]: number } = { c: 1, i: 4, I: 4, '!': 8 };
 const integerSizeMax = 32;
 const stepsPerItem = 10;
@@ -29,11 +29,11 @@ interface Item {
   readonly option: string;
   readonly size: number;
   readonly isLittle: boolean;
-  /** What the place of the item must be a multiple of. */
+  /** The item's offset must be a multiple of this. */
   readonly alignment: number;
 }
 
-/** What changes the meaning of what follows. */
+/** Placeholder for options that consume no data, such as endianness and alignment. */
 const control: Item = { option: '', size: 0, isLittle: true, alignment: 1 };
 
 function* itemsOf(format: string): Generator<Item> {
@@ -71,7 +71,7 @@ function ordered(bytes: string, isLittle: boolean): string {
 function packed({ option, size, isLittle }: Item, value: Value, number: number): string {
   if (option === 'x') return '\0';
   const isText = option === 'c' || option === 's';
-  // Behind the arguments Redis keeps a nil of its own.
+  // Redis pushes a nil after the arguments, so a missing argument is reported as nil.
   if (value === undefined) {
     failArgument(number, `${isText ? 'string' : 'number'} expected, got nil`);
   }
@@ -139,7 +139,7 @@ function requireBytes(bytes: string, place: number, size: number): void {
     failArgument(2, 'data string too short');
 }
 
-/** `Bc0`: the number before a string is its length. */
+/** Pops the previously unpacked number, which is the string length in a format such as `Bc0`. */
 function sizeBefore(found: Value[]): number {
   const size = found.pop();
   return typeof size === 'number' ? size : fail("format 'c0' needs a previous size");

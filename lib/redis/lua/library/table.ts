@@ -1,4 +1,4 @@
-/** The library `table`. */
+/** Lua's `table` library. */
 import { single } from '../compiler/constants.ts';
 import { invoke } from '../values/call.ts';
 import { fail, failMemory } from '../values/failure.ts';
@@ -16,7 +16,7 @@ import {
 } from './arguments.ts';
 import { sort } from './sort.ts';
 
-/** Elements that move as fast as one is looked at. */
+/** Number of array elements that can be shifted for one unit of fuel. */
 const movedPerStep = 8;
 
 function concat(list: Value, separator: Value, from: Value, to: Value): string {
@@ -53,7 +53,7 @@ function insertAt(table: Table, place: number, end: number, value: Value): void 
   if (place > 0 && place < last && last <= list.length + 1 && table.isPlainList) {
     spend((last - place) / movedPerStep);
     table.set(last, list[last - 2]);
-    // `copyWithin` moves them one by one.
+    // `splice` is faster than `copyWithin`, which moves elements one at a time.
     list.splice(place - 1, 0, list.pop());
     table.set(place, value);
     return;

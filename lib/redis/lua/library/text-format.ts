@@ -1,4 +1,4 @@
-/** string.format: what C's printf makes of a directive and one argument. */
+/** Implements string.format by emulating C's printf for each directive. */
 import { exponential, infiniteText } from '../../../base/double-text.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
@@ -10,7 +10,7 @@ import { replacedAll } from './replacing.ts';
 interface Directive {
   readonly flags: string;
   readonly width: number;
-  /** undefined: not given. */
+  /** Undefined if the directive has no precision. */
   readonly precision: number | undefined;
 }
 
@@ -32,7 +32,10 @@ function signed(text: string, flags: string): string {
   return (flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '') + text;
 }
 
-/** Texts of this length are left as they are; in shorter ones C ends a string at a zero. */
+/**
+ * Lua copies strings of at least this length verbatim. Shorter ones go through printf and are
+ * truncated at a NUL byte.
+ */
 const wholeFrom = 100;
 
 const text: Writer = (directive, value, number) => {
@@ -52,7 +55,7 @@ const character: Writer = (directive, value, number) => {
 
 const escapes: { readonly [char: string]: string } = { '\r': '\\r', '\0': '\\000' };
 
-/** Lua source that gives the string again. */
+/** Implements `%q`, which quotes a string as a Lua literal. */
 const source: Writer = (_, value, number) => {
   const whole = stringArgument(value, number);
   spendBytes(whole.length);
@@ -70,7 +73,7 @@ const decimal: Writer = (directive, value, number) => {
   return padded(shown, directive, directive.precision === undefined);
 };
 
-/** Negative numbers show as what their 64 bits are without a sign. */
+/** Creates a writer that reinterprets negative numbers as unsigned 64-bit integers. */
 function unsigned(base: number, prefix: string): Writer {
   return (directive, value, number) => {
     const whole = unsignedOf(numberArgument(value, number));
@@ -88,7 +91,7 @@ function real(write: (value: number, precision: number, isWhole: boolean) => str
     const isNumber = Number.isFinite(given);
     const isWhole = flags.includes('#');
     const shown = isNumber ? write(given, precision, isWhole) : infiniteText(given);
-    // What is written whole has a point, with or without digits behind it.
+    // The `#` flag forces a decimal point, even if no digits follow it.
     const pointed = isWhole && !shown.includes('.') ? shown.replace(/\d+/, '$&.') : shown;
     return padded(signed(pointed, flags), directive, isNumber);
   };

@@ -1,4 +1,4 @@
-/** string.find, match, gmatch and gsub. */
+/** Implements string.find, match, gmatch and gsub. */
 import { invoke } from '../values/call.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spendBytes, step, stringBytesMax } from '../values/machine.ts';
@@ -19,7 +19,10 @@ import { asResults, Matcher, untilZero } from './patterns.ts';
 
 const magic = /[\^$*+?.([%-]/;
 
-/** A position as scripts give it, from 1 or from the end, as one from 0 within the text. */
+/**
+ * Converts a Lua position (1-based, or negative from the end) to a zero-based offset clamped to the
+ * text.
+ */
 function startOf(text: string, position: Value): number {
   if (position === undefined) return 0;
   const place = integerArgument(position, 3);
@@ -27,7 +30,7 @@ function startOf(text: string, position: Value): number {
   return Math.min(Math.max(start, 0), text.length);
 }
 
-/** V8 may take as long as both lengths multiplied to search for more than this. */
+/** For longer needles, V8's string search can take O(n * m) time. */
 const soughtBytesMax = 250;
 
 function indexOf(text: string, sought: string, start: number): number {
@@ -37,10 +40,11 @@ function indexOf(text: string, sought: string, start: number): number {
   return at;
 }
 
-/** By Knuth, Morris and Pratt. */
+/** Knuth-Morris-Pratt search, which takes linear time. */
 function indexOfLong(text: string, sought: string, start: number): number {
   if (sought.length > text.length - start) return -1;
-  // By the length of a beginning of `sought`: the longest shorter one that it ends with.
+  // The failure function: for each prefix of `needle`, the length of its longest proper prefix that
+  // is also a suffix.
   const borders = new Int32Array(sought.length + 1);
   const lengthWith = (matched: number, code: number): number => {
     let length = matched;
@@ -110,7 +114,7 @@ const gmatch: LuaFunction = (subject, search) => {
   };
 };
 
-/** What takes the place of a match. */
+/** Returns the replacement text for a match. */
 type Replacer = (matcher: Matcher, from: number, end: number) => string;
 
 function replacerOf(replacement: Value): Replacer {
@@ -133,7 +137,10 @@ function replacerOf(replacement: Value): Replacer {
   };
 }
 
-/** `%0` to `%9` in a replacement; `%` before anything else is taken away, and at the end a zero. */
+/**
+ * Expands `%0` to `%9` in a replacement string. `%` escapes any other character, and a trailing `%`
+ * produces a NUL byte.
+ */
 function filledIn(text: string, matcher: Matcher, from: number, end: number): string {
   let result = '';
   let copied = 0;

@@ -1,4 +1,4 @@
-/** The library `string`. */
+/** Lua's `string` library. */
 import { single } from '../compiler/constants.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { bytesFrom, textFrom } from '../values/latin1.ts';
@@ -10,7 +10,10 @@ import { replacedAll } from './replacing.ts';
 import { format } from './text-format.ts';
 import { searches } from './text-search.ts';
 
-/** Only ASCII letters have a case; JavaScript knows more of them. */
+/**
+ * Lua changes the case of ASCII letters only, whereas JavaScript would also convert some of these
+ * bytes.
+ */
 const otherLetters = /[\x80-\xff]/;
 
 function changedCase(text: string, isUpper: boolean): string {
@@ -19,7 +22,10 @@ function changedCase(text: string, isUpper: boolean): string {
   return otherLetters.test(text) ? replacedAll(text, /[A-Za-z]+/g, change) : change(text);
 }
 
-/** From 0, without the end; positions count from 1, and from the end if negative. */
+/**
+ * Converts inclusive Lua positions (1-based, or negative from the end) to a zero-based half-open
+ * range.
+ */
 function rangeOf(length: number, from: number, to: number): [start: number, end: number] {
   const start = from < 0 ? Math.max(length + from + 1, 1) : Math.max(from, 1);
   const end = to < 0 ? length + to + 1 : Math.min(to, length);

@@ -1,4 +1,4 @@
-/** Expressions of Lua 5.1, with the messages of its own parser. */
+/** Parses Lua 5.1 expressions, with the same error messages as the reference parser. */
 import { modulo, power } from '../values/operators.ts';
 import type { Lexer, Token } from './lexer.ts';
 import type { Scopes } from './scopes.ts';
@@ -13,7 +13,7 @@ import {
   type TableNode,
 } from './tree.ts';
 
-/** How strongly an operator binds what is left and right of it. */
+/** Left and right precedence of each binary operator. */
 const binding: ReadonlyMap<string, readonly [left: number, right: number]> = new Map<
   string,
   readonly [number, number]
@@ -30,7 +30,7 @@ const binding: ReadonlyMap<string, readonly [left: number, right: number]> = new
   ['^', [10, 9]],
 ]);
 const unaryBinding = 8;
-/** So deep may a source be nested. */
+/** Maximum syntactic nesting depth. */
 const levelsMax = 200;
 
 export abstract class ExpressionParser {
@@ -38,7 +38,7 @@ export abstract class ExpressionParser {
   protected readonly scopes: Scopes;
   protected token: Token;
   #ahead: Token | undefined;
-  /** Where the token before this one ended. */
+  /** The line on which the previous token ended. */
   protected lastLine = 1;
   #levels = 0;
 
@@ -48,7 +48,7 @@ export abstract class ExpressionParser {
     this.token = lexer.next();
   }
 
-  /** From the parameters on; `line` is that of `function`. */
+  /** Parses a function's parameters and body. `line` is the line of the `function` keyword. */
   protected abstract functionBody(line: number, hasSelf: boolean): FunctionNode;
 
   protected advance(): Token {
@@ -63,7 +63,7 @@ export abstract class ExpressionParser {
     return this.#lexer.fail(message, near);
   }
 
-  /** Takes the token if it is this one. */
+  /** Consumes the current token and returns true if it has the given kind. */
   protected take(kind: string): boolean {
     if (this.token.kind !== kind) return false;
     this.advance();
@@ -74,7 +74,7 @@ export abstract class ExpressionParser {
     if (!this.take(kind)) this.fail(`'${kind}' expected`);
   }
 
-  /** The end of what began with `opening`. */
+  /** Consumes the token that closes `opening`, or fails. */
   protected expectEnd(kind: string, opening: string, line: number): void {
     if (this.take(kind)) return;
     const isFar = line !== this.token.line;
@@ -100,7 +100,7 @@ export abstract class ExpressionParser {
     return found;
   }
 
-  /** Takes operators that bind more strongly than `limit`. */
+  /** Parses an expression, consuming operators whose precedence exceeds `limit`. */
   protected expression(limit = 0): Expression {
     return this.nested(() => {
       let left = this.#unary() ?? this.#simple();
@@ -182,7 +182,9 @@ export abstract class ExpressionParser {
     return { kind: 'table', items, line };
   }
 
-  /** `name =` or `[key] =`; undefined: the item has no key. */
+  /**
+   * Parses `name =` or `[key] =` in a table constructor. Returns undefined for a positional item.
+   */
   #key(): Expression | undefined {
     if (this.take('[')) {
       const key = this.expression();
@@ -198,7 +200,7 @@ export abstract class ExpressionParser {
     return { kind: 'string', value: text };
   }
 
-  /** A name or an expression in parentheses, with all the indices and calls behind it. */
+  /** Parses a name or parenthesized expression followed by any index and call suffixes. */
   protected suffixed(): Expression {
     let found = this.#prefix();
     for (;;) {
@@ -262,7 +264,10 @@ export abstract class ExpressionParser {
   }
 }
 
-/** What is sure to be true, or not, is no choice, and Lua forgets it. */
+/**
+ * Builds an `and` or `or` node. Like Lua, it drops a constant left operand that can never
+ * short-circuit.
+ */
 function choice(kind: 'and' | 'or', left: Expression, right: Expression): Expression {
   const sure = inner(left).kind;
   const isTrue = sure === 'number' || sure === 'string' || sure === 'true';
@@ -272,7 +277,9 @@ function choice(kind: 'and' | 'or', left: Expression, right: Expression): Expres
   return isOpen(right) ? { kind: 'one', operand: right } : right;
 }
 
-/** Lua computes with two numbers when it reads them, unless no number would come of it. */
+/**
+ * Folds constant arithmetic as Lua does. Returns undefined for division by zero or a NaN result.
+ */
 function folded(operator: BinaryOperator, left: number, right: number): number | undefined {
   const isDivision = operator === '/' || operator === '%';
   const value = isDivision && right === 0 ? undefined : folds[operator]?.(left, right);

@@ -1,19 +1,19 @@
-/** Source to tokens. One character is one byte. */
+/** The Lua lexer. The source is a latin1 string, with one character per byte. */
 import { parseDouble } from '../../../base/double-text.ts';
 
 export interface Token {
-  /** `name`, `string`, `number`, `end of file`, or the keyword or sign itself. */
+  /** `name`, `string`, `number`, `<eof>`, or the keyword or operator itself. */
   readonly kind: string;
-  /** Of a name or a string. */
+  /** The contents of a name or string token. */
   readonly text: string;
-  /** Of a number. */
+  /** The value of a number token. */
   readonly value: number;
-  /** How messages show it. */
+  /** The token as it appears in error messages. */
   readonly shown: string;
   readonly line: number;
 }
 
-/** The source is no Lua. */
+/** Thrown when the source is not valid Lua. */
 export class SyntaxFault extends Error {}
 
 const keywords = new Set(
@@ -34,14 +34,16 @@ const escapes: { readonly [letter: string]: string } = {
 const newline = /\r\n|\n\r|\r|\n/g;
 const blank = /[ \t-\r]+/y;
 const word = /[A-Za-z_]\w*/y;
-/** As many characters as Lua takes for one, be they a number or not. */
+/**
+ * Matches everything that Lua consumes as one numeric token, even if it turns out to be malformed.
+ */
 const numeral = /\.?\d[\d.]*(?:[eE][+-]?)?\w*/y;
 const longBracket = /\[(=*)\[/y;
 const sign = /\.\.\.|\.\.|[=~<>]=|./sy;
 const plainText = /[^\\\r\n"']+/y;
 const endOfFile = '<eof>';
 
-/** Nothing else runs while a source is compiled, which at either limit takes seconds. */
+/** Compilation blocks the event loop, and takes seconds at either of these limits. */
 const sourceBytesMax = 8 * 1024 * 1024;
 const tokensMax = 1_000_000;
 
@@ -85,7 +87,7 @@ export class Lexer {
     return token(this.#take(sign) ?? '', line);
   }
 
-  /** `near`: the token that it is about, as messages show it. */
+  /** Throws a syntax error. `near` is the display text of the offending token. */
   fail(message: string, near?: string): never {
     const place = near === undefined ? '' : ` near '${near}'`;
     throw new SyntaxFault(`${this.#name}:${this.line}: ${message}${place}`);
@@ -114,7 +116,7 @@ export class Lexer {
     else this.#take(/[^\r\n]*/y);
   }
 
-  /** What stands between long brackets, of which the first is taken. */
+  /** Reads the contents of a long string or comment whose opening bracket has been consumed. */
   #longText(bracket: string, what: string): string {
     const end = this.#source.indexOf(bracket.replaceAll('[', ']'), this.#at);
     if (end < 0) {

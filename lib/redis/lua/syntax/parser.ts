@@ -1,13 +1,12 @@
-/** Statements of Lua 5.1, and whole chunks. */
+/** Parses Lua 5.1 statements and chunks. */
 import { ExpressionParser } from './expression-parser.ts';
 import { Lexer } from './lexer.ts';
 import { Scopes } from './scopes.ts';
 import type { Expression, FunctionNode, Statement, Target, Variable } from './tree.ts';
 
-/** They end a block. */
 const closing = new Set(['<eof>', 'end', 'else', 'elseif', 'until']);
 
-/** The function that a chunk is; throws a `SyntaxFault`. */
+/** Parses a chunk into its main function. Throws a `LuaSyntaxError` if the source is invalid. */
 export function parse(source: string, name: string): FunctionNode {
   const main = functionNode(0);
   main.isVariadic = true;
@@ -29,7 +28,7 @@ function functionNode(line: number): FunctionNode {
 }
 
 class Parser extends ExpressionParser {
-  /** Loops around this place, in this function. */
+  /** Number of enclosing loops within the current function. */
   #loops = 0;
 
   chunk(): FunctionNode {
@@ -75,7 +74,7 @@ class Parser extends ExpressionParser {
     return this.scopes.declare(name) ?? this.fail(`${place} has more than 200 local variables`);
   }
 
-  /** The statements of a block, in a scope of their own. */
+  /** Parses a block in a new scope. */
   #block(): Statement[] {
     const mark = this.scopes.enter();
     const body = this.#statements();
@@ -159,7 +158,7 @@ class Parser extends ExpressionParser {
     return { kind: 'while', test, body };
   }
 
-  /** The condition sees the locals of the body. */
+  /** Parses `repeat ... until`. The body's locals remain in scope for the condition. */
   #repeat(line: number): Statement {
     this.advance();
     const mark = this.scopes.enter();
@@ -194,7 +193,7 @@ class Parser extends ExpressionParser {
     const at = this.lastLine;
     const { variables, body } = this.#forBody(names, line);
     const [variable] = variables;
-    if (variable === undefined) throw new Error('a loop without a variable');
+    if (variable === undefined) throw new Error('numeric for loop has no variable');
     return { kind: 'for', variable, from, to, by, body, line: at };
   }
 

@@ -1,4 +1,4 @@
-/** Which name means which local variable, at the place that the parser has reached. */
+/** Tracks lexical scopes during parsing and resolves names to local variables. */
 import type { FunctionNode, Variable } from './tree.ts';
 
 interface Scope {
@@ -6,17 +6,17 @@ interface Scope {
   readonly outer: Scope | undefined;
 }
 
-/** What `leave` goes back to. */
+/** A saved scope that `leave` restores. */
 export interface Mark {
   readonly scope: Scope | undefined;
   readonly locals: number;
 }
 
-/** As many as fit into Lua's registers. */
+/** Lua's limit on local variables per function. */
 const localsMax = 200;
 
 export class Scopes {
-  /** The function that is being read. */
+  /** The function currently being parsed. */
   owner: FunctionNode;
   #innermost: Scope | undefined;
   #locals = 0;
@@ -35,7 +35,7 @@ export class Scopes {
     this.#locals = locals;
   }
 
-  /** The body of a function counts its own locals. */
+  /** Enters a function scope, which has its own count of locals. */
   enterFunction(owner: FunctionNode): Mark {
     const mark = this.enter();
     this.owner = owner;
@@ -48,7 +48,7 @@ export class Scopes {
     this.leave(mark);
   }
 
-  /** undefined: one more than a function may have. */
+  /** Declares a local. Returns undefined if the function would exceed the limit on locals. */
   declare(name: string): Variable | undefined {
     const { owner } = this;
     this.#locals += 1;

@@ -1,13 +1,13 @@
-/** A chunk as a tree, its locals resolved. */
+/** The abstract syntax tree of a Lua chunk, with local variables resolved. */
 
 /** A local variable. */
 export interface Variable {
   readonly name: string;
-  /** Different for every variable of a chunk. */
+  /** Unique within the chunk. */
   readonly id: number;
-  /** The function that declares it. */
+  /** The function that declares the variable. */
   readonly owner: FunctionNode;
-  /** It is assigned to after its declaration. */
+  /** True if the variable is assigned after its declaration. */
   isSet: boolean;
   isUsed: boolean;
 }
@@ -19,10 +19,10 @@ export interface FunctionNode {
   readonly body: Statement[];
   isVariadic: boolean;
   usesRest: boolean;
-  /** The table `arg`, which Lua 5.1 gives to functions that take `...` and do not use it. */
+  /** The implicit `arg` table, which Lua 5.1 provides to vararg functions that never use `...`. */
   arg: Variable | undefined;
   hasCalls: boolean;
-  /** The most locals that are alive at once. */
+  /** Maximum number of locals in scope at the same time. */
   locals: number;
 }
 
@@ -76,7 +76,7 @@ export interface Choice {
   readonly left: Expression;
   readonly right: Expression;
 }
-/** `{...}`: items with a key, and items without one, in the order of the source. */
+/** A table constructor, with keyed and positional items in source order. */
 export interface TableNode {
   readonly kind: 'table';
   readonly items: readonly { readonly key: Expression | undefined; readonly value: Expression }[];
@@ -142,13 +142,13 @@ export type Statement =
   | { readonly kind: 'return'; readonly values: readonly Expression[] }
   | { readonly kind: 'break' };
 
-/** Without parentheses that change nothing. */
+/** Removes redundant parentheses. Parentheses that truncate multiple values are kept. */
 export function inner(expression: Expression): Expression {
   if (expression.kind !== 'one' || isOpen(expression.operand)) return expression;
   return inner(expression.operand);
 }
 
-/** An expression that may have any number of values, where it is the last of a list. */
+/** True for a call or `...`, which expands to any number of values at the end of a list. */
 export function isOpen(expression: Expression | undefined): boolean {
   const kind = expression?.kind;
   return kind === 'call' || kind === 'method' || kind === 'rest';

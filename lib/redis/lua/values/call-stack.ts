@@ -2,25 +2,28 @@
 import type { Chunk, Site } from './chunk.ts';
 import { machine, spend } from './machine.ts';
 
-/** A function that is being run, as Lua counts levels. */
+/** One level of the Lua call stack. */
 export interface Level {
   readonly chunk?: Chunk;
   readonly site?: Site | undefined;
-  /** It called what is above it in its own code, not through a metamethod. */
+  /** True if this function made the call directly rather than through a metamethod. */
   readonly direct?: boolean;
 }
 
-/** Through these functions of `call.ts` libraries and metamethods call: found by their names. */
+/**
+ * Libraries and metamethods call Lua code through these functions in `call.ts`. Their frames are
+ * identified by name.
+ */
 const nativeCaller = 'invoke';
 
 const metamethodCaller = 'invokeMetamethod';
 
-/** Below this function of `coroutine.ts` another coroutine begins. */
+/** Frames below this function in `coroutine.ts` belong to another coroutine. */
 const coroutineCaller = 'continueCoroutine';
 
 const stepsPerFrame = 10;
 
-/** Enough for the caller and the callers next to it, unless a library recurses. */
+/** Enough frames to find the nearest callers, unless a library function recurses. */
 const nearFrames = 12;
 
 export function originOf(level: Level | undefined): string | undefined {
@@ -68,7 +71,10 @@ function stack(limit: number): readonly NodeJS.CallSite[] {
   }
 }
 
-/** `user_script:1: `: where the function of this level stands; 1 called what fails. */
+/**
+ * Returns an error prefix such as `user_script:1: ` for a stack level. Level 1 is the caller of the
+ * failing function.
+ */
 export function position(level: number, near: readonly Level[] = levels()): string {
   const found = near.length < level ? levelsWithin(Number.POSITIVE_INFINITY) : near;
   const { chunk, site } = found[level - 1] ?? {};
@@ -76,7 +82,10 @@ export function position(level: number, near: readonly Level[] = levels()): stri
   return chunk === undefined || site === undefined || isLost ? '' : `${chunk.name}:${site.line}: `;
 }
 
-/** The place of a call or an operation in the code of a script; undefined: a library is at one. */
+/**
+ * Returns the source location of the current call or operation, or undefined if a library function
+ * initiated it.
+ */
 export function siteOf([level]: readonly Level[]): Site | undefined {
   return level?.direct === true ? level.site : undefined;
 }

@@ -1,4 +1,6 @@
-/** Calls that do not stand in a script's own code: by libraries and by metamethods. */
+/**
+ * Helpers for calling Lua functions from libraries and metamethods, with stack depth accounting.
+ */
 
 import { position } from './call-stack.ts';
 import { failCall } from './failure.ts';
@@ -13,13 +15,13 @@ import {
   type Value,
 } from './value.ts';
 
-/** Words of stack that a call takes beside those of the function itself. */
+/** Stack cost of a call in words, excluding the callee's own frame. */
 const wordsPerCall = 60;
-/** Those of the function that stands for a table with `__call`. */
+/** Stack cost of the wrapper for a table with `__call`, in words. */
 const wordsPerCallable = 20;
 const stepsPerCall = 5;
 
-/** The methods of strings: `('x'):rep(3)`. */
+/** Provides string methods, as in `('x'):rep(3)`. */
 export const stringMetatable = new Table();
 
 export function overflow(message = 'stack overflow'): never {
@@ -27,8 +29,8 @@ export function overflow(message = 'stack overflow'): never {
 }
 
 /**
- * For a function of a library that recurses: so many words of stack are in use until `leave`. What
- * is thrown need not leave: whatever catches it knows how deep it was.
+ * Charges stack space for a recursive library function until `releaseStack` is called. No release
+ * is needed after a throw, because the catcher restores the depth.
  */
 export function enter(words: number, message?: string): void {
   machine.depth += words;
@@ -39,7 +41,10 @@ export function leave(words: number): void {
   machine.depth -= words;
 }
 
-/** As a library calls a function that it was given. The name counts: see `failure.ts`. */
+/**
+ * Calls a callback from a library function. Do not rename: `call-stack.ts` finds this frame by
+ * name.
+ */
 export function invoke(callee: Value, ...args: Value[]): Results {
   spend(stepsPerCall);
   const words = wordsPerCall + 2 * args.length;
@@ -51,7 +56,10 @@ export function invoke(callee: Value, ...args: Value[]): Results {
   return results;
 }
 
-/** As an operator calls a metamethod: its only result. The name counts: see `failure.ts`. */
+/**
+ * Calls a metamethod and returns its first result. Do not rename: `call-stack.ts` finds this frame
+ * by name.
+ */
 export function invokeMetamethod(callee: Value, ...args: Value[]): Value {
   spend(stepsPerCall);
   machine.depth += wordsPerCall;
@@ -71,7 +79,10 @@ export function metamethod(value: Value, event: string): Value {
   return metatableOf(value)?.field(event);
 }
 
-/** What stands for a value that is called; it fails, if it must, when the arguments are there. */
+/**
+ * Returns a function that calls `callee`, honouring `__call`. If the value is not callable, the
+ * error is deferred until the arguments have been evaluated.
+ */
 export function callable(callee: Value): LuaFunction {
   if (typeof callee === 'function') return callee;
   const method = metamethod(callee, '__call');
@@ -90,7 +101,7 @@ export function callable(callee: Value): LuaFunction {
   return () => failCall(callee);
 }
 
-/** A call whose last argument is all that an expression gives. */
+/** Calls a function whose last argument expands to multiple values. */
 export function callSpread(callee: LuaFunction, args: Value[], rest: Results): Results {
   if (typeof rest !== 'object' || !isList(rest)) args.push(rest);
   else for (const value of rest) args.push(value);

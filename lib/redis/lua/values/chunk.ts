@@ -1,31 +1,31 @@
 /**
- * What is known of a piece of compiled source: which place in the JavaScript is which place in the
- * Lua. Code carries no line numbers and no names for error messages; V8 knows where in the code an
- * error came up, and this table says what stands there.
+ * Debug information for a compiled Lua chunk. Generated code contains no Lua line numbers or
+ * variable names. Instead, V8 reports the column at which an error occurred, and this table maps it
+ * back to the source.
  */
 export interface Site {
   readonly line: number;
-  /** What Lua calls the operands, or the function: `local 'x'`, `field 'y'`; '': it has no name. */
+  /** Descriptions of the operands or callee, such as `local 'x'` or `field 'y'`; '' if unnamed. */
   readonly names: readonly string[];
-  /** The code calls a function here; else it is an operation of the language. */
+  /** Present for a function call and absent for an operator. */
   readonly call?: CallSite;
 }
 
 interface CallSite {
-  /** How many arguments there are; undefined: as many as the last expression has values. */
+  /** The argument count, or undefined if the last argument expands to multiple values. */
   readonly args: number | undefined;
-  /** `return f()`: the caller has left the stack of Lua. */
+  /** True for `return f()`, where the caller is no longer on the Lua stack. */
   readonly isTail: boolean;
 }
 
 export class Chunk {
-  /** Under which V8 knows it: one of its own for each chunk. */
+  /** The unique file name that identifies this chunk in V8 stack traces. */
   readonly file: string;
-  /** Under which messages show it: `user_script`. */
+  /** The name used in error messages, such as `user_script`. */
   readonly name: string;
-  /** As uncaught errors show it: `@user_script`. */
+  /** The name reported for uncaught errors, such as `@user_script`. */
   readonly source: string;
-  /** Its functions can run in coroutines. */
+  /** True if the chunk's functions can run in coroutines. */
   readonly pauses: boolean;
   readonly #sites = new Map<number, Site>();
 
@@ -39,7 +39,7 @@ export class Chunk {
     this.name = shortName(source);
   }
 
-  /** Columns count from 1. */
+  /** Records the source location for a 1-based column of generated code. */
   note(column: number, site: Site): void {
     this.#sites.set(column, site);
   }
@@ -51,7 +51,10 @@ export class Chunk {
 
 const nameBytesMax = 60;
 
-/** `=name` as it is, `@file` with its end, anything else with its beginning. */
+/**
+ * Abbreviates a chunk name as Lua does: `=name` is used literally, `@file` keeps its end, and
+ * source text keeps its beginning.
+ */
 function shortName(source: string): string {
   const rest = source.slice(1);
   if (source.startsWith('=')) return rest.slice(0, nameBytesMax - 1);

@@ -1,8 +1,8 @@
 /**
- * Functions that can pause. Where a chunk names coroutines, its functions are generators: a call in
- * their code is a `yield*`, so a pause goes through all of them up to `resume`. Called in any other
- * way, by a library or for a metamethod, such a function runs to its end, and must not pause
- * on the way: Lua 5.1 has the same limit.
+ * Lua coroutines. If a chunk mentions coroutines, its functions are compiled as generators and
+ * their calls as `yield*`, so a yield propagates up to `resume`. When called from a library or as a
+ * metamethod, such a function runs to completion and must not yield. Lua 5.1 has the same
+ * restriction.
  */
 import { enter } from './call.ts';
 import { exhausted, machine, spend, Thread } from './machine.ts';
@@ -17,12 +17,15 @@ import {
 } from './value.ts';
 
 const stepsPerResume = 20;
-/** Words of stack for `resume` itself. */
+/** Stack cost of `resume` itself, in words. */
 const wordsPerResume = 100;
-/** Coroutines that resume one another. */
+/** Maximum depth of coroutines resuming one another. */
 const nestedMax = 200;
 
-/** A function of a script, from its generator. */
+/**
+ * Wraps a compiled generator as a Lua function. A direct call runs it to completion with yielding
+ * disabled.
+ */
 export function pausable(pausing: NonNullable<LuaFunction['pausing']>): LuaFunction {
   const run: LuaFunction = (...args) => {
     const { mayPause } = machine;
@@ -37,7 +40,7 @@ export function pausable(pausing: NonNullable<LuaFunction['pausing']>): LuaFunct
   return run;
 }
 
-/** What has ended already. */
+/** An iterator that has already finished with the given result. */
 class Ended implements Pausing {
   readonly #value: Results;
 
@@ -54,7 +57,7 @@ class Ended implements Pausing {
   }
 }
 
-/** A call in the code of a function that can pause. */
+/** Starts a call from a function that can yield. Returns an iterator for `yield*`. */
 export function started(callee: LuaFunction, args: Value[]): Pausing {
   if (callee.pausing !== undefined) return callee.pausing(...args);
   const { depth } = machine;
@@ -65,7 +68,7 @@ export function started(callee: LuaFunction, args: Value[]): Pausing {
   return new Ended(results);
 }
 
-/** As `started`; the last argument is all that an expression gives. */
+/** Like `started`, but the last argument expands to multiple values. */
 export function startedSpread(callee: LuaFunction, args: Value[], rest: Results): Pausing {
   for (const value of all(rest)) args.push(value);
   return started(callee, args);
@@ -75,13 +78,13 @@ function failPause(): never {
   throw new LuaError('attempt to yield across metamethod/C-call boundary');
 }
 
-/** coroutine.yield */
+/** Implements coroutine.yield. */
 export const pause: LuaFunction = () => failPause();
 pause.pausing = function* (...args) {
   return machine.mayPause ? yield args : failPause();
 };
 
-/** The name counts: see `failure.ts`. */
+/** Do not rename: `call-stack.ts` finds this frame by name. */
 function continueCoroutine(steps: Pausing, args: Value[]): IteratorResult<Results, Results> {
   return steps.next(args);
 }
@@ -90,7 +93,7 @@ export class Coroutine extends Thread {
   status: Thread['status'] = 'suspended';
   readonly #body: LuaFunction;
   #steps: Pausing | undefined;
-  /** Words of stack that its functions take when it runs. */
+  /** Stack words used by the suspended frames, charged again on each resume. */
   #words = 0;
 
   constructor(body: LuaFunction) {
@@ -98,7 +101,10 @@ export class Coroutine extends Thread {
     this.#body = body;
   }
 
-  /** What it gives when it pauses or ends; throws what its body throws. */
+  /**
+   * Runs the coroutine until it yields or returns, and returns those values. Errors propagate to
+   * the caller.
+   */
   resume(args: Value[]): Results {
     const { coroutine, mayPause, depth, nested } = machine;
     if (nested >= nestedMax) throw new LuaError(exhausted('C stack overflow'));

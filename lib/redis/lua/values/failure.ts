@@ -5,19 +5,19 @@ import type { Site } from './chunk.ts';
 import { exhausted, machine, noMemory } from './machine.ts';
 import { failAt, failOperation, LuaError, typeName, type Value } from './value.ts';
 
-/** A function of a library would make a string that is too long. */
+/** Raises an out-of-memory error. Used when a library function would build an oversized string. */
 export function failMemory(): never {
   return fail(exhausted(noMemory));
 }
 
-/** What V8 says at its own limits, and what Lua says there. */
+/** Maps V8's resource limit errors to their Lua equivalents. */
 const limitsOfV8: ReadonlyMap<string, string> = new Map([
   ['Maximum call stack size exceeded', 'stack overflow'],
   ['Invalid string length', noMemory],
   ['Invalid array length', noMemory],
 ]);
 
-/** The error of a script that was thrown; anything else is thrown on. */
+/** Converts a caught exception to a `LuaError`. Rethrows exceptions that scripts must not catch. */
 export function caught(thrown: unknown): LuaError {
   if (thrown instanceof LuaError) return thrown;
   const isOwn = thrown instanceof RangeError && !machine.isAtHost;
@@ -26,12 +26,17 @@ export function caught(thrown: unknown): LuaError {
   return new LuaError(exhausted(message));
 }
 
-/** A function of a library fails: the message says where it was called, or its caller. */
+/**
+ * Raises an error from a library function, prefixed with the source position at stack level
+ * `level`.
+ */
 export function fail(message: string, level = 1): never {
   return failAt(levels(), message, level);
 }
 
-/** An operand, counted from 0, is not of a type that the operation takes. */
+/**
+ * Raises a type error for an operator. `operand` is the zero-based index of the invalid operand.
+ */
 export function failOperand(action: string, value: Value, operand: number): never {
   const near = levels();
   const name = operation(near)?.names[operand];
@@ -39,7 +44,7 @@ export function failOperand(action: string, value: Value, operand: number): neve
   return failOperation(`attempt to ${action} ${name ? `${name} (${type})` : type}`, near);
 }
 
-/** What is called is no function. */
+/** Raises the error for calling a value that is not callable. */
 export function failCall(callee: Value): never {
   const near = levels();
   const name = siteOf(near)?.names[0];
@@ -48,7 +53,7 @@ export function failCall(callee: Value): never {
   return failAt(near, `attempt to call ${isNamed ? `${name} (${type})` : type}`);
 }
 
-/** Argument `number`, from 1, of the library function that is being run. */
+/** Raises a "bad argument" error for the running library function. `argNumber` is 1-based. */
 export function failArgument(
   number: number,
   message: string,
@@ -68,7 +73,7 @@ export function failType(number: number, expected: string, value: Value): never 
   return failArgument(number, `${expected} expected, got ${found}`, near);
 }
 
-/** How many arguments the library function that is being run was given. */
+/** Returns the number of arguments passed to the running library function. */
 function passedArguments(site: Site | undefined): number {
   if (site?.call?.args === undefined) return machine.passed;
   return site.names[0]?.startsWith('method') ? site.call.args + 1 : site.call.args;

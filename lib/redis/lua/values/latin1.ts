@@ -1,7 +1,7 @@
-/** Strings of Lua are bytes: text with one code unit for each. */
+/** Converts between buffers and Lua strings, which use one code unit per byte. */
 import { emptyBytes, room, textIn } from '../../../base/bytes.ts';
 
-/** Up to it a loop is faster than a call of Buffer. */
+/** Up to this length, a loop is faster than the Buffer methods. */
 const loopBytesMax = 24;
 
 export function textFrom(bytes: Uint8Array, start = 0, end = bytes.length): string {
@@ -22,8 +22,8 @@ const texts = new Array<string>(placesCount).fill('');
 const shared = new Array<Buffer>(placesCount).fill(emptyBytes);
 
 /**
- * As `bytesFrom`, for bytes that stay as they are: scripts say the same words again and again, and
- * name the same key in each of their commands.
+ * Like `luaStringToBytes`, but caches short strings because scripts repeat the same command names
+ * and keys. The caller must not modify the result.
  */
 export function sharedBytesFrom(text: string): Buffer {
   const { length } = text;

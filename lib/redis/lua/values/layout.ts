@@ -1,16 +1,17 @@
 /**
- * Where Lua 5.1 would keep the entries of a table, which is the order in which it walks through
- * them: scripts show it as soon as they turn a table into JSON. First come the slots of an array
- * for the keys 1, 2, 3, ..., then the nodes of a hash table. Every key has a main node; one that
- * finds it taken goes to the last free one. When none is free, all is laid out anew, with room for
- * what is there and one more.
+ * Emulates the internal layout of a Lua 5.1 table, which determines iteration order. Scripts expose
+ * that order, for example when they encode a table as JSON.
+ *
+ * The array part (keys 1, 2, 3, ...) comes first, followed by the nodes of the hash part. Each key
+ * has a main node, and a colliding key takes the last free node. When no node is free, the table is
+ * rehashed with space for its live keys plus the new one.
  */
 import { spend } from './machine.ts';
 
 /** A table key, an array index, or undefined for a free slot. */
 type Slot<Key> = Key | number | undefined;
 
-/** The table that is laid out. */
+/** Read access to the table whose layout is being tracked. */
 interface Held<Key> {
   get(key: Key): unknown;
 }
@@ -19,16 +20,19 @@ interface Held<Key> {
 const noneCleared: Held<unknown> = { get: (key) => (key === undefined ? undefined : true) };
 
 export class Layout<Key> {
-  /** Keys up to this number lie in the array. */
+  /** Size of the array part, which holds the keys from 1 to this number. */
   slots: number;
-  /** By node; undefined: free. A key that was cleared stays until its node is needed. */
+  /**
+   * The key in each hash node, or undefined if the node is free. A cleared key remains until its
+   * node is reused.
+   */
   keys: Slot<Key>[];
-  /** The nodes by their keys; made when a key is looked for, which a traversal does not do. */
+  /** Maps keys to nodes. Built on the first lookup, since plain iteration does not need it. */
   #places: Map<Slot<Key>, number> | undefined;
-  /** Nodes from here on are taken. */
+  /** All nodes at or above this index are occupied. */
   #free: number;
 
-  /** `entries`: the keys so far, in the order in which they came; none has been cleared. */
+  /** `entries` are the existing keys in insertion order. None of them may have been cleared. */
   constructor(slots: number, nodes: number, entries: readonly Slot<Key>[]) {
     this.slots = slots;
     this.keys = nodesFor(nodes);
@@ -36,7 +40,7 @@ export class Layout<Key> {
     for (const key of entries) this.#add(key, noneCleared);
   }
 
-  /** The node of a key; -1: it has none. */
+  /** Returns the node that holds `key`, or -1. */
   placeOf(key: Slot<Key>): number {
     if (this.#places === undefined) {
       this.#places = new Map();
@@ -47,12 +51,12 @@ export class Layout<Key> {
     return this.#places.get(key) ?? -1;
   }
 
-  /** A key that the table has not had, or has cleared. */
+  /** Registers a key that is new or was previously cleared. */
   insert(key: Slot<Key>, held: Held<Slot<Key>>): void {
     if (!this.#isSlot(key) && this.placeOf(key) < 0) this.#add(key, held);
   }
 
-  /** A key that has no node. */
+  /** Assigns a node to a key that does not have one. */
   #add(key: Slot<Key>, held: Held<Slot<Key>>): void {
     if (this.#isSlot(key)) return;
     const main = mainNode(key, this.keys.length);
@@ -103,7 +107,7 @@ export class Layout<Key> {
   }
 }
 
-/** A key that an array can have. */
+/** True if the key is eligible for the array part. */
 export function isIndex(key: unknown): key is number {
   return typeof key === 'number' && key >= 1 && key <= 2 ** 26 && Number.isInteger(key);
 }
@@ -113,7 +117,7 @@ function nodesFor(count: number): undefined[] {
   return new Array<undefined>(length).fill(undefined);
 }
 
-/** The largest power of two of which more than half would be in use. */
+/** Sizes the array part: the largest power of two that would be more than half full. */
 function slotsFor(indices: readonly number[]): number {
   const counts: number[] = [];
   for (const index of indices) {
@@ -140,7 +144,7 @@ function mainNode(key: unknown, nodes: number): number {
   return (((halves[0] ?? 0) + (halves[1] ?? 0)) >>> 0) % ((nodes - 1) | 1);
 }
 
-/** As Lua does, it takes only some 32 characters of a long string. */
+/** Lua's string hash, which samples at most about 32 characters. */
 function hashOf(text: string): number {
   let hash = text.length;
   const stride = (text.length >> 5) + 1;

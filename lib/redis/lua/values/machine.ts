@@ -1,50 +1,50 @@
 /**
- * The run in progress: JavaScript runs one script at a time, so there is one of it.
+ * Execution state of the running script. It is a singleton because only one script runs at a time.
  *
- * Every loop, call, step of a pattern and byte that is made takes fuel. When there is none left,
- * the host is asked whether the run may go on. What costs time or memory and takes no fuel is a
- * hang.
+ * Every loop iteration, call, pattern step and allocated byte consumes fuel. When the fuel runs
+ * out, the host's checkpoint decides whether the script may continue. Any operation that uses time
+ * or memory without consuming fuel can hang the server.
  */
 import type { Chunk } from './chunk.ts';
 
-/** Steps between two checks; they take a millisecond or less. */
+/** Fuel units between checkpoints, equivalent to at most about a millisecond. */
 const stepsPerCheck = 50_000;
-/** Bytes that cost as much as a step. */
+/** Number of bytes that can be processed for one unit of fuel. */
 const bytesPerStep = 32;
 
 /**
- * Words of JavaScript's stack that scripts may use: about two thirds. The host needs the rest when
- * a script calls a command at its deepest point.
+ * Maximum stack usage of a script in words, about two thirds of the JavaScript stack. The host
+ * needs the rest to run a command called at maximum depth.
  */
 export const depthMax = 80_000;
-/** Longer strings are refused, as Redis refuses longer values by default to clients. */
+/** Maximum length of a Lua string, analogous to the limit that Redis puts on client values. */
 export const stringBytesMax = 64 * 1024 * 1024;
-/** Entries of a table. */
+/** Maximum number of entries in a Lua table. */
 export const entriesMax = 2 ** 25;
 
 class Machine {
-  /** Steps until the host is asked. */
+  /** Fuel remaining until the next checkpoint. */
   fuel = 0;
-  /** Words of stack in use. */
+  /** Current stack usage in words. */
   depth = 0;
-  /** How many arguments the last call passed whose number is not in the source. */
+  /** Argument count of the last call whose count was not known at compile time. */
   passed = 0;
-  /** The state of `math.random`; undefined: it has not been used. */
+  /** State of the `math.random` generator, or undefined until it is first used. */
   random: bigint | undefined;
-  /** Has its first state. */
+  /** Supplies the initial state for `math.random`. */
   chance: { readonly seed: number } = { seed: 0 };
-  /** What `tostring` has shown of tables and functions; undefined: nothing yet. */
+  /** Fake addresses that `tostring` has assigned to tables and functions. Created lazily. */
   addresses: Map<object, string> | undefined;
-  /** The host runs a command. */
+  /** True while the host is executing a command for the script. */
   isAtHost = false;
-  /** It has run out of memory or stack, which it may have caught. */
+  /** True if the script has hit a memory or stack limit, even if it caught the error. */
   wasExhausted = false;
   chunks: Chunk[] = [];
-  /** The coroutine that runs; undefined: the script itself. */
+  /** The running coroutine, or undefined in the main script. */
   coroutine: Thread | undefined;
-  /** Coroutines that have resumed one another. */
+  /** Current nesting depth of resumed coroutines. */
   nested = 0;
-  /** Nothing but code that can pause stands between `resume` and what runs now. */
+  /** True if every frame between `resume` and the running code can yield. */
   mayPause = false;
   checkpoint: () => void = () => {};
 
@@ -66,7 +66,10 @@ class Machine {
 
 export const machine = new Machine();
 
-/** Asks the host, which throws if the run may not go on, now and whenever it is asked again. */
+/**
+ * Calls the host's checkpoint and refills the fuel. If the host throws, the fuel stays empty, so
+ * every later step checks again.
+ */
 export function refuel(): void {
   machine.fuel = 0;
   machine.checkpoint();
@@ -87,14 +90,14 @@ export function spendBytes(bytes: number): void {
   spend(bytes / bytesPerStep);
 }
 
-/** A coroutine (coroutine.ts). */
+/** Base class of coroutines, implemented in coroutine.ts. */
 export abstract class Thread {
   abstract status: 'suspended' | 'running' | 'normal' | 'dead';
 }
 
 export const noMemory = 'not enough memory';
 
-/** Notes that the run has reached a limit of its memory or stack, of which this message tells. */
+/** Records that the script hit a memory or stack limit, and returns `message` unchanged. */
 export function exhausted(message: string): string {
   machine.wasExhausted = true;
   return message;

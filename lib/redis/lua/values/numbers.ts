@@ -1,16 +1,16 @@
-/** Numbers as text, and text as numbers, as Lua has them. Long texts cost steps of the script. */
+/** Lua's conversions between numbers and strings. Long strings consume fuel. */
 import * as doubles from '../../../base/double-text.ts';
 import { spend, spendBytes } from './machine.ts';
 import type { Value } from './value.ts';
 
 const stepsPerText = 10;
 const shortChars = 1000;
-/** Hundreds of digits. */
+/** Fuel charged for formatting a number with hundreds of digits. */
 const stepsPerLongText = 500;
-/** Up to here an integer is its own text with 14 digits. */
+/** Integers below this have at most 14 digits, so `%.14g` prints them exactly. */
 const plainMax = 1e14;
 
-/** `tostring` of a number: `%.14g`. */
+/** Formats a number like `tostring`, which uses `%.14g`. */
 export function numberText(value: number): string {
   if (value > -plainMax && value < plainMax && Math.floor(value) === value) {
     return value === 0 && 1 / value < 0 ? '-0' : `${value}`;
@@ -18,19 +18,19 @@ export function numberText(value: number): string {
   return general(value, 14);
 }
 
-/** `%.<digits>g`; `isWhole` keeps the zeros at the end, as the flag # does. */
+/** Formats like `%.<digits>g`. `keepZeros` retains trailing zeros, like the `#` flag. */
 export function general(value: number, digits: number, isWhole = false): string {
   spend(stepsPerText);
   return doubles.general(value, digits, isWhole);
 }
 
-/** `%.<digits>f`. */
+/** Formats like `%.<digits>f`. */
 export function fixed(value: number, digits: number): string {
   if (Math.abs(value) >= doubles.fixedMax) spend(stepsPerLongText);
   return doubles.fixed(value, digits);
 }
 
-/** undefined: the text is no number. */
+/** Returns undefined if the text is not a number. */
 export function parseNumber(text: string): number | undefined {
   const short = text.length < 10 ? shortInteger(text) : -1;
   if (short >= 0) return short;
@@ -38,7 +38,7 @@ export function parseNumber(text: string): number | undefined {
   return doubles.parseDouble(withoutSpace(text));
 }
 
-/** Without what isspace takes around it. */
+/** Trims whitespace as defined by C's isspace. */
 function withoutSpace(text: string): string {
   let start = 0;
   let end = text.length;
@@ -51,7 +51,7 @@ function isSpace(code: number): boolean {
   return code === 32 || (code >= 9 && code <= 13);
 }
 
-/** -1: not digits alone. */
+/** Parses a string of decimal digits. Returns -1 for any other input. */
 function shortInteger(text: string): number {
   let value = text === '' ? -1 : 0;
   for (let at = 0; at < text.length; at += 1) {
@@ -62,13 +62,13 @@ function shortInteger(text: string): number {
   return value;
 }
 
-/** The number that a value is or spells. */
+/** Coerces a number or numeric string to a number. Returns undefined for other values. */
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   return typeof value === 'string' ? parseNumber(value) : undefined;
 }
 
-/** Whether it is a string, or a number and so has a text. */
+/** True for a string, or for a number, which Lua coerces to a string. */
 export function isText(value: Value): value is string | number {
   return typeof value === 'string' || typeof value === 'number';
 }

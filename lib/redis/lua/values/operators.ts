@@ -1,6 +1,7 @@
 /**
- * Lua's operators where JavaScript's do not do: operands that are not numbers, metamethods, errors.
- * Compiled code calls them by name. Operands are counted from 0, as in `Site.names`.
+ * Lua operators for the cases that JavaScript's operators do not cover: non-numeric operands,
+ * metamethods and errors. Generated code calls these functions by name. Operands are numbered from
+ * 0, as in `Site.names`.
  */
 import { invokeMetamethod, metamethod, stringMetatable } from './call.ts';
 import { failOperand } from './failure.ts';
@@ -8,12 +9,12 @@ import { exhausted, machine, noMemory, spendBytes, stringBytesMax } from './mach
 import { isText, numberText, textOf, toNumber } from './numbers.ts';
 import { failOperation, isTrue, Table, typeName, type Value } from './value.ts';
 
-/** Up to it a string costs no more than the step that handles it. */
+/** Strings up to this length consume no extra fuel. */
 const shortChars = 1000;
 
-/** Metatables that lead to metatables: Lua follows so many. */
+/** Maximum length of an `__index` or `__newindex` chain, as in Lua. */
 const chainMax = 100;
-/** For an operand that the source has no name for. */
+/** Operand index for a value that has no name in the source. */
 const unnamed = -1;
 
 export function index(object: Value, key: Value): Value {
@@ -24,7 +25,7 @@ export function index(object: Value, key: Value): Value {
   return indexThrough(object, key, 0);
 }
 
-/** `object.name` */
+/** Implements `object.name`. */
 export function field(object: Value, name: string): Value {
   if (object instanceof Table) {
     const value = object.field(name);
@@ -79,7 +80,10 @@ export function failSealed(): never {
   return failOperation('Attempt to modify a readonly table');
 }
 
-/** An operand is no number: it spells one, has a metamethod, or is wrong. */
+/**
+ * Slow path for non-numeric operands: tries string coercion, then a metamethod, and otherwise
+ * raises an error.
+ */
 function arithmetic(
   event: string,
   compute: (a: number, b: number) => number,
@@ -95,10 +99,13 @@ function arithmetic(
   return failOperand('perform arithmetic on', operand === 0 ? a : b, operand);
 }
 
-/** Up to this exponent, powers of integers are computed without V8, which is off by a bit. */
+/**
+ * Integer powers up to this exponent are computed exactly, because V8's result can be off in the
+ * last bit.
+ */
 const exactExponentMax = 64;
 
-/** As C's `pow`, which knows better what 1 to an unknown power is. */
+/** Emulates C's `pow`, which unlike JavaScript returns 1 for a base of 1 and any exponent. */
 export function power(base: number, exponent: number): number {
   if (base === 1 || (base === -1 && Math.abs(exponent) === Number.POSITIVE_INFINITY)) return 1;
   const isExact = Math.abs(exponent) <= exactExponentMax && Number.isInteger(exponent);
@@ -120,7 +127,7 @@ export function modulo(a: number, b: number): number {
   return a - Math.floor(a / b) * b;
 }
 
-// Each is a function of its own, short enough for V8 to put it where it is called.
+// Each operator is a separate small function so that V8 can inline it.
 
 export function add(a: Value, b: Value): Value {
   if (typeof a === 'number' && typeof b === 'number') return a + b;
@@ -192,14 +199,14 @@ export function lessOrEqual(a: Value, b: Value): boolean {
   return opposite === undefined ? failComparison(a, b) : !opposite;
 }
 
-/** Below 0, 0 or above, as the first is less than the second, the same, or greater. */
+/** Returns -1, 0 or 1 according to byte order. Long strings consume fuel. */
 function compared(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   if (length > shortChars) spendBytes(2 * length);
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
-/** Lua has no operator > of its own: it changes the sides. */
+/** Lua evaluates `a > b` as `b < a`. */
 export function greaterThan(a: Value, b: Value): boolean {
   return lessThan(b, a);
 }
@@ -208,7 +215,9 @@ export function greaterOrEqual(a: Value, b: Value): boolean {
   return lessOrEqual(b, a);
 }
 
-/** undefined: the two have no such metamethod in common. */
+/**
+ * Compares two tables using their shared metamethod. Returns undefined if they do not share one.
+ */
 function ordered(event: string, a: Value, b: Value): boolean | undefined {
   if (!(a instanceof Table && b instanceof Table)) return undefined;
   const method = metamethod(a, event);
@@ -222,7 +231,7 @@ function failComparison(a: Value, b: Value): never {
   return failOperation(`attempt to compare ${left} with ${right}`);
 }
 
-/** A string that has just been made, paid for and within the limit. */
+/** Charges fuel for a newly built string and enforces the length limit. */
 export function made(text: string): string {
   if (text.length > shortChars) {
     if (text.length > stringBytesMax) failOperation(exhausted(noMemory));
@@ -231,7 +240,7 @@ export function made(text: string): string {
   return text;
 }
 
-/** `a .. b`, which is the most frequent; longer rows go to `concatenateAll`. */
+/** Fast path for the common two-operand `a .. b`. Longer chains use `concatenateAll`. */
 export function concatenate(a: Value, b: Value): Value {
   if (typeof a === 'string') {
     if (typeof b === 'string') return made(a + b);
@@ -240,7 +249,7 @@ export function concatenate(a: Value, b: Value): Value {
   return concatenateAll(a, b);
 }
 
-/** From the right, as Lua does it; the metamethods see what has been joined so far. */
+/** Concatenates right to left as Lua does, so metamethods receive the partial result. */
 export function concatenateAll(...parts: Value[]): Value {
   machine.fuel -= parts.length;
   let joined = parts.at(-1);

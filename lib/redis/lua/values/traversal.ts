@@ -1,22 +1,22 @@
-/** `for ... in`: tables are walked through without a call for each step. */
+/** Iterators for `for ... in`. Tables are traversed directly, without a Lua call per iteration. */
 import { callable, enter, leave } from './call.ts';
 import { failType } from './failure.ts';
 import { step } from './machine.ts';
 import { failOperation, isList, type LuaFunction, none, Table, type Value } from './value.ts';
 
-/** Words of stack. */
+/** Stack cost of calling an iterator function, in words. */
 const wordsPerStep = 30;
 
-/** What a loop asks: one step more, and what it gave. */
+/** A loop iterator: `next` advances it and stores the current key and value. */
 export interface Traversal {
   key: Value;
   value: Value;
-  /** All values of the step, for loops with more than two variables. */
+  /** All values of the current iteration, for loops with more than two variables. */
   readonly values: readonly Value[];
   next(): boolean;
 }
 
-/** `pairs` */
+/** Implements iteration with `pairs`. */
 class Pairs implements Traversal {
   key: Value = undefined;
   value: Value = undefined;
@@ -25,7 +25,7 @@ class Pairs implements Traversal {
   #nodes: readonly Value[] = none;
   #place = 0;
 
-  /** Goes on behind a key; nil: at the beginning. */
+  /** Starts after `key`, or at the beginning if `key` is nil. */
   constructor(table: Table, key: Value) {
     this.#table = table;
     this.#goBehind(key);
@@ -60,7 +60,7 @@ class Pairs implements Traversal {
     return false;
   }
 
-  /** The place of the key, also when the loop has given the table another order. */
+  /** Positions the iterator after `key`. Also used when the loop body has caused a rehash. */
   #goBehind(key: Value): void {
     const table = this.#table;
     this.#place = table.placeOf(key);
@@ -70,7 +70,7 @@ class Pairs implements Traversal {
   }
 }
 
-/** `ipairs` */
+/** Implements iteration with `ipairs`. */
 class Items implements Traversal {
   key = 0;
   value: Value = undefined;
@@ -92,7 +92,9 @@ class Items implements Traversal {
   }
 }
 
-/** Any function that gives the next values, from a state and the first value before. */
+/**
+ * The generic protocol: calls an iterator function with its state and the previous control value.
+ */
 class Steps implements Traversal {
   key: Value;
   value: Value = undefined;
@@ -139,7 +141,10 @@ export const next: LuaFunction = (table, key) => {
   return steps.next() ? [steps.key, steps.value] : undefined;
 };
 
-/** A loop over what a list of expressions gives: a function, its state, and the first value. */
+/**
+ * Creates an iterator from the three values of a generic `for`: function, state and initial control
+ * value.
+ */
 export function stepsOf(callee: Value, state: Value, key: Value): Traversal {
   if (callee === next && key === undefined && state instanceof Table)
     return new Pairs(state, undefined);

@@ -1,11 +1,12 @@
 /**
- * What Lua's values are in JavaScript:
+ * The JavaScript representation of Lua values:
  *
- *   nil       undefined            string    a string with one code unit for each byte
+ *   nil       undefined            string    a string with one code unit per byte
  *   boolean   boolean              table     Table
- *   number    number               function  a function of values
+ *   number    number               function  a JavaScript function
  *
- * What a call returns is one value as it is, and none or several as an array: no value is one.
+ * A call returns a single result directly, and zero or multiple results as an array. This is
+ * unambiguous because no Lua value is an array.
  *
  * Values, tables and errors are defined in terms of each other, so they share this file.
  */
@@ -18,16 +19,18 @@ export type Value = undefined | boolean | number | string | Table | LuaFunction 
 export type Results = Value | readonly Value[];
 export interface LuaFunction {
   (...args: Value[]): Results;
-  /** The same step by step, of functions that can pause (coroutine.ts). */
+  /** The generator form of the function, present if it can yield (coroutine.ts). */
   pausing?: (...args: Value[]) => Pausing;
 }
 
-/** Each step gives the values of a pause, and is given those with which it goes on. */
+/**
+ * A resumable call. Each step receives the arguments of `resume` and produces the yielded values.
+ */
 export interface Pausing extends Iterator<readonly Value[], Results, readonly Value[]> {
   [Symbol.iterator](): Pausing;
 }
 
-/** A value that scripts can only hand on: `cjson.null`. */
+/** An opaque value that scripts can only pass around, such as `cjson.null`. */
 export class Userdata {
   readonly address: number;
   constructor(address: number) {
@@ -35,7 +38,7 @@ export class Userdata {
   }
 }
 
-/** No results. */
+/** The empty result list. */
 export const none: readonly Value[] = Object.freeze([]);
 
 export function isList(results: Results): results is readonly Value[] {
@@ -54,7 +57,7 @@ export function isTrue(value: Value): boolean {
   return value !== undefined && value !== false;
 }
 
-/** The name of its type, as `type` gives it. */
+/** Returns the type name that Lua's `type` function reports. */
 export function typeName(value: Value): string {
   if (value === undefined) return 'nil';
   if (typeof value !== 'object') return typeof value;
@@ -64,10 +67,16 @@ export function typeName(value: Value): string {
 
 const stepsPerError = 200;
 
-/** No `Error`, which would take V8's stack once more. */
+/**
+ * An error that scripts can catch. It does not extend `Error`, to avoid capturing a second stack
+ * trace.
+ */
 export class LuaError {
   readonly value: Value;
-  /** Where it came up, as uncaught errors show it; undefined: nowhere in a script. */
+  /**
+   * Source location reported for an uncaught error, or undefined if it was raised outside script
+   * code.
+   */
   readonly origin: string | undefined;
 
   constructor(value: Value, origin = originOf(levels()[0])) {
@@ -77,57 +86,62 @@ export class LuaError {
   }
 }
 
-/** `near`, here and below: the stack is taken once for an error, because that costs most. */
+/**
+ * Raises an error using an already captured stack, since capturing is the main cost of an error.
+ */
 export function failAt(near: readonly Level[], message: string, level = 1): never {
   throw new LuaError(position(level, near) + message, originOf(near[0]));
 }
 
-/** An operation of the language fails: the message says where, if that is in a script. */
+/**
+ * Raises an error from a Lua operator. The message includes the source position if the operation is
+ * in script code.
+ */
 export function failOperation(message: string, near: readonly Level[] = levels()): never {
   if (operation(near) !== undefined) failAt(near, message);
   throw new LuaError(message, originOf(near[0]));
 }
 
-/** Up to so many, a look at each is faster than a `Map`. */
+/** Up to this many keys, a linear search is faster than a `Map`. */
 const searchedMax = 8;
 const comparisonBytes = 1024;
 const shortChars = 1000;
 
 /**
- * Lua's only structure: a list for the keys 1, 2, 3, ... and entries for all others. A few entries
- * are searched one by one, more get an index. A key that is set to nil keeps its place until new
- * keys need room, so a traversal may clear what it passes.
+ * A Lua table: a list for the keys 1, 2, 3, ... and entries for all other keys. A few entries are
+ * searched linearly; more get an index. A key set to nil keeps its position until new keys need the
+ * space, so a loop may clear keys while iterating.
  *
- * How Lua would lay the table out shows only in the order of a traversal, and in the length of a
- * list with holes. So the layout is worked out when one of them comes up, from the keys in the
- * order in which they came, and kept from then on. It must be there before anything happens that
- * they do not tell: an entry is cleared, or there are list and entries.
+ * Lua's internal layout is observable only through iteration order and the length of a list with
+ * holes. It is therefore computed lazily from the insertion order, and maintained from then on. It
+ * must be computed before any change that the insertion order cannot reproduce: clearing an entry,
+ * or mixing list items with entries.
  */
 export class Table {
-  /** `list[n - 1]` is `t[n]`; there may be nils in it. */
+  /** `list[n - 1]` holds `t[n]`. The list may contain nils. */
   readonly list: Value[];
-  /** The keys of the entries, in the order in which they came. */
+  /** The keys outside the list, in insertion order. */
   keys: Value[] = none as Value[];
   #values: Value[] = none as Value[];
   #index: Map<Value, number> | undefined;
   metatable: Table | undefined = undefined;
-  /** Scripts cannot change it. */
+  /** True if scripts may not modify the table. */
   sealed = false;
-  /** The list has holes, or there are items beyond it; undefined: not known. */
+  /** True if the list has holes or there are integer keys beyond it. Undefined until computed. */
   #isSparse: boolean | undefined;
-  /** As long as there is no layout: the slots and nodes that it would begin with. */
+  /** Initial array and hash sizes for the layout, used until it has been computed. */
   #slots: number;
   readonly #nodes: number;
   #layout: Layout<Value> | undefined;
 
-  /** `nodes`: entries that Lua makes room for beforehand. */
+  /** `nodes` is the number of hash entries that Lua would preallocate. */
   constructor(list: Value[] = [], nodes = 0) {
     this.list = list;
     this.#slots = list.length;
     this.#nodes = nodes;
   }
 
-  /** As if the items had been set one after another, each of which may make Lua add slots. */
+  /** Creates a table with the layout that Lua would have after appending the items one by one. */
   static filled(items: Value[]): Table {
     if (items.includes(undefined)) {
       const table = new Table();
@@ -147,7 +161,7 @@ export class Table {
     return this.field(key);
   }
 
-  /** `get` for what is no number. */
+  /** Like `get`, but skips the list. Use it for non-numeric keys. */
   field(name: Value): Value {
     const at = this.#find(name);
     return at < 0 ? undefined : this.#values[at];
@@ -171,7 +185,10 @@ export class Table {
     this.#put(key, value);
   }
 
-  /** A border: `t[n]` is there and `t[n + 1]` is not. Of several it is the one that Lua finds. */
+  /**
+   * Returns a border: an n for which `t[n]` is set and `t[n + 1]` is nil. If there are several, it
+   * picks the same one as Lua.
+   */
   get length(): number {
     if (!this.#hasHoles()) return this.list.length;
     const slots = this.#layout?.slots ?? this.#slots;
@@ -186,22 +203,28 @@ export class Table {
     return this.#border(present, absent);
   }
 
-  /** Nothing but the keys 1 to n, ever: items may be moved within `list`. */
+  /**
+   * True if the table has only ever had the keys 1 to n, so items can be moved directly within
+   * `list`.
+   */
   get isPlainList(): boolean {
     return this.#layout === undefined && this.keys.length === 0 && !this.#hasHoles();
   }
 
-  /** A traversal goes over the items up to this number, ... */
+  /** Size of the array part, which iteration visits first. */
   get itemsEnd(): number {
     return this.#layout?.slots ?? Math.max(this.#slots, this.list.length);
   }
 
-  /** ... and then over these keys. */
+  /** Keys of the hash part, which iteration visits after the array part. */
   get nodes(): readonly Value[] {
     return this.#layout?.keys ?? this.keys;
   }
 
-  /** The place of a key in that order, from 1; 0 for nil, -1: there is no such key. */
+  /**
+   * Returns a key's 1-based position in iteration order, 0 for nil, or -1 if the key does not
+   * exist.
+   */
   placeOf(key: Value): number {
     if (this.keys.length > 1) this.#layOut();
     if (key === undefined) return 0;
@@ -252,7 +275,7 @@ export class Table {
     else this.#slots = slotsUpTo(key);
   }
 
-  /** Entries that continue the list move there. */
+  /** Moves entries whose keys directly follow the list into the list. */
   #takeFollowing(): void {
     const { list } = this;
     const same = this.#find(list.length);
@@ -268,12 +291,12 @@ export class Table {
   #put(key: Value, value: Value): void {
     const at = this.#find(key);
     if (at < 0) {
-      // Lua makes a node for a key even if it is set to nil.
+      // Lua allocates a node even when the key is set to nil.
       if (value === undefined) this.#layOut().insert(key, this);
       else this.#insert(key, value);
       return;
     }
-    // The node of a key that was cleared may belong to another one by now.
+    // The node of a cleared key may have been reused for another key.
     if (this.#values[at] === undefined) this.#layOut().insert(key, this);
     else if (value === undefined) this.#layOut();
     this.#values[at] = value;
@@ -302,7 +325,7 @@ export class Table {
     return this.#layout;
   }
 
-  /** Drops what has been cleared once that is half of all; makes the index. */
+  /** Drops cleared entries once they make up half of the total, and builds the index if needed. */
   #makeRoom(): void {
     const { keys } = this;
     const values = this.#values;
@@ -333,7 +356,7 @@ export class Table {
   }
 }
 
-/** What Lua makes room for when a list grows to this length. */
+/** Returns the array capacity that Lua allocates for a list that grows to `length`. */
 function slotsUpTo(length: number): number {
   return length === 0 ? 0 : 2 ** Math.ceil(Math.log2(length));
 }
