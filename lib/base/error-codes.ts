@@ -20,6 +20,12 @@ export type ErrorCode =
   | 'stale-layout'
   /** A transaction was rolled back because of the keys or the resources that it used. */
   | 'aborted'
+  /** The sender is not a member of the receiver's ring. */
+  | 'not-member'
+  /** Another process is running with the sender's node ID. */
+  | 'duplicate-node'
+  /** The sender's disk lacks data that it had synced before, as after restoring a backup. */
+  | 'stale-disk'
   | 'wrong-type'
   | 'no-group'
   | 'already-exists'
@@ -30,6 +36,9 @@ export type ErrorCode =
 /** Peers recognize these errors by their wording, which therefore must not change. */
 export const wireText = {
   notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
+  notMember: 'ERR you are no member of this ring',
+  duplicateNode: 'TWIN another process runs under your id',
+  staleDisk: 'OLDDISK your disk lacks what an earlier process of yours had synced',
   /** The end of the message when a transaction exceeds its time, memory or write limit. */
   rolledBack: 'has changed nothing',
 } as const;
@@ -43,6 +52,8 @@ const codesByPrefix: ReadonlyMap<string, ErrorCode> = new Map([
   ['STALE', 'stale-layout'],
   ['CROSSSLOT', 'aborted'],
   ['TRYAGAIN', 'aborted'],
+  ['TWIN', 'duplicate-node'],
+  ['OLDDISK', 'stale-disk'],
   ['WRONGTYPE', 'wrong-type'],
   ['NOGROUP', 'no-group'],
   ['BUSYKEY', 'already-exists'],
@@ -67,6 +78,7 @@ export function defaultErrorCode(text: string): ErrorCode {
 /** Recovers the code of an error that a peer sent. */
 export function decodeErrorCode(text: string): ErrorCode {
   if (text === wireText.notCoordinator) return 'not-coordinator';
+  if (text === wireText.notMember) return 'not-member';
   const code = defaultErrorCode(text);
   if (code !== 'generic') return code;
   if (/^ERR Library \S+ already exists$/.test(text)) return 'already-exists';

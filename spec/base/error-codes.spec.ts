@@ -15,6 +15,8 @@ describe('error codes', () => {
       'ERR the script ran for more than 500 ms: it was ended, and has changed nothing': 'aborted',
       'ERR user_script:1: stack overflow': 'aborted',
       "ERR Library 'lib' already exists": 'already-exists',
+      'ERR you are no member of this ring': 'not-member',
+      'TWIN another process runs under your id': 'duplicate-node',
       'ERR syntax error': 'generic',
     };
     for (const [text, code] of Object.entries(codes))

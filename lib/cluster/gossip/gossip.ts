@@ -16,6 +16,7 @@
  * down includes that claim, so that the reply can refute it.
  */
 import { CodecError } from '../../base/byte-reader.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, nothing } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
@@ -32,7 +33,7 @@ import {
 import { type Entry, mergeEntries, unionOf } from './member-entry.ts';
 import type { MemberFacts } from './member-facts.ts';
 import { MemberTable } from './member-table.ts';
-import { gossipKinds, noMember } from './peer-kinds.ts';
+import { gossipKinds } from './peer-kinds.ts';
 import { Probes, verdictMs } from './probes.ts';
 import { Spreading } from './spreading.ts';
 import { Suspicions } from './suspicions.ts';
@@ -215,7 +216,7 @@ export class Gossip {
 
   #answer({ from, body }: Request): Buffer {
     if (!this.#isRunning) throw new RedisError('ERR this node is stopping');
-    if (!this.#options.isMember(from)) throw new RedisError(noMember);
+    if (!this.#options.isMember(from)) throw new RedisError(wireText.notMember);
     const message = decodeMessage(body);
     if (message.kind === 'buckets') return this.#differences.answer(message.digests);
     this.#hear(from, message);

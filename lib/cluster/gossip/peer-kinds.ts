@@ -8,9 +8,3 @@ export const gossipKinds = {
   /** Asks the receiver to probe a member that the sender cannot reach. */
   relay: 6,
 } as const;
-
-/**
- * The error sent to a non-member. Peers, including older versions, compare this text, so it must
- * not change.
- */
-export const noMember = 'ERR you are no member of this ring';

@@ -11,6 +11,8 @@
  *
  *   relay request: target id (20) -> u8 1 if the target replied, otherwise 0
  */
+
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
@@ -18,7 +20,7 @@ import { PeerError, type PeerId, type Transport } from '../transport/transport.t
 import type { Awareness } from './awareness-core.ts';
 import { idBytes } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
-import { gossipKinds, noMember } from './peer-kinds.ts';
+import { gossipKinds } from './peer-kinds.ts';
 
 export interface ProbesOptions {
   readonly self: PeerId;
@@ -191,7 +193,7 @@ export class Probes {
 
   #relay(from: PeerId, body: Buffer): Deferred<Buffer> {
     if (!this.#options.isMember(from) || body.length !== idBytes) {
-      throw new RedisError(noMember);
+      throw new RedisError(wireText.notMember);
     }
     return this.#ask(body.toString('hex'), answerMs).then(
       () => Buffer.of(1),

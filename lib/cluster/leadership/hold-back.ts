@@ -1,3 +1,14 @@
+/**
+ * Keeps the requests on a slot in order while its coordinator changes. A coordinator that steps
+ * down rejects unstarted requests, which are then resent, possibly several times. No later request
+ * may overtake them, or the commands of one connection would be reordered.
+ *
+ * Invariant: all in-flight requests on a slot were routed with one layout to one coordinator.
+ *
+ * A request therefore waits here if it was rejected, if the layout or coordinator has changed, if
+ * there is no coordinator, or if an earlier request is waiting. Once the slot has nothing in
+ * flight, the waiting requests are released in arrival order.
+ */
 import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, isLater, type Later, tell } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';

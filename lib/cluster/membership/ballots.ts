@@ -8,12 +8,12 @@
  * decision completes the ballot itself, so a crashed proposer leaves nothing undecided.
  */
 import { assert } from '../../base/assert.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, Deferred, type Later, nothing } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { type Acceptor, accept, freshAcceptor, promise } from './ballot-core.ts';
 import {
@@ -150,7 +150,7 @@ export class Ballots {
 
   #hear(from: PeerId, body: Buffer): Later<Buffer> {
     const { layout } = this.#options.current();
-    if (!layout.members.includes(from)) throw new RedisError(noMember);
+    if (!layout.members.includes(from)) throw new RedisError(wireText.notMember);
     if (!this.#isRunning) throw new RedisError('ERR this node is not voting on layout changes');
     const request = decodeRequest(body);
     if (request.kind !== 'decided') return after(this.#vote(from, request), encodeAnswer);

@@ -7,11 +7,11 @@
  * because only the operator can decide which side to discard.
  */
 import { emptyBytes } from '../../base/bytes.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Deferred } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { type Layout, layoutFingerprint } from '../../model/ring/layout.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { membershipKinds } from './peer-kinds.ts';
 import { decodeRing, encodeRing, type RingTable } from './ring-table.ts';
@@ -36,7 +36,7 @@ export class LayoutExchange {
 
   start(): void {
     this.#transport.handle(membershipKinds.layouts, ({ from }) => {
-      if (!this.#topology.isKnown(from)) throw new RedisError(noMember);
+      if (!this.#topology.isKnown(from)) throw new RedisError(wireText.notMember);
       return encodeRing(this.#topology.table);
     });
   }

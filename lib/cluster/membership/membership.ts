@@ -4,6 +4,8 @@
  * layouts (`ballots.ts`, `ring-changes.ts`), admission of new nodes (`joining.ts`) and the checks
  * that stop this node from serving (`standing.ts`).
  */
+
+import { decodeErrorCode, type ErrorCode, wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Later, nothing } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
@@ -12,7 +14,6 @@ import { Gossip } from '../gossip/gossip.ts';
 import type { Member, Verdict } from '../gossip/member.ts';
 import type { Entry } from '../gossip/member-entry.ts';
 import { noFacts } from '../gossip/member-facts.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { isSamePlace } from './addresses.ts';
 import { Ballots } from './ballots.ts';
@@ -64,8 +65,6 @@ export interface Said {
 
 /** Number of gossip incarnations reserved for each boot epoch. */
 const incarnationsOfBoot = 2 ** 20;
-const twinRefusal = 'TWIN another process runs under your id';
-const oldDiskRefusal = 'OLDDISK your disk lacks what an earlier process of yours had synced';
 
 export class Membership {
   readonly health: PeerHealth;
@@ -117,7 +116,7 @@ export class Membership {
       ping: () => options.ping(),
       onPing: (member, body, sentAfterMs) => options.onPing(member, body, sentAfterMs),
       welcome: (id) => options.welcome(id),
-      onRefused: (reason) => this.#pingRefused(reason),
+      onRefused: (reason) => this.#pingRefused(decodeErrorCode(reason)),
     });
     this.exchange = new LayoutExchange(transport, system, topology);
     this.gossip = new Gossip(transport, system, {
@@ -232,10 +231,10 @@ export class Membership {
     }
     if (this.#twinNonces.has(nonce)) {
       addresses.distrust(peer);
-      throw new RedisError(twinRefusal);
+      throw new RedisError(wireText.duplicateNode);
     }
     if (!this.#disks.accepts(peer, disk, isEmptied, nowMs, sentAfterMs)) {
-      throw new RedisError(oldDiskRefusal);
+      throw new RedisError(wireText.staleDisk);
     }
     if (addresses.trustAgain(peer)) this.#hearAgain(peer);
     this.nonces.note(peer, nonce);
@@ -315,10 +314,10 @@ export class Membership {
     this.#ballots.stop();
   }
 
-  #pingRefused(reason: string): void {
-    if (reason === noMember) this.#isForgotten = true;
-    if (reason === oldDiskRefusal) this.#options.diskWentBack();
-    if (reason !== twinRefusal || this.standing.refusal !== undefined) return;
+  #pingRefused(code: ErrorCode): void {
+    if (code === 'not-member') this.#isForgotten = true;
+    if (code === 'stale-disk') this.#options.diskWentBack();
+    if (code !== 'duplicate-node' || this.standing.refusal !== undefined) return;
     this.#stopAsTwin();
     this.gossip.stop();
   }

@@ -7,9 +7,9 @@
  *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */
 import { readU48, room, writeU48 } from '../../base/bytes.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { membershipKinds } from './peer-kinds.ts';
 
@@ -38,7 +38,7 @@ export class Nonces {
   start(): void {
     this.#transport.handle(membershipKinds.recall, ({ from, body }) => {
       if (!this.#isMember(from) || body.length !== nonceBytes) {
-        throw new RedisError(noMember);
+        throw new RedisError(wireText.notMember);
       }
       this.note(from, readU48(body, 0));
       return nonceBody(this.#knownOf(from).before);

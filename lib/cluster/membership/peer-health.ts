@@ -4,11 +4,12 @@
  * information. Each node judges independently, and the result affects only routing, never ownership
  * (rule: liveness is advice).
  */
+
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { after, isLater, type Later } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Verdict } from '../gossip/member.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { PeerHealthCore, tickMs } from './peer-health-core.ts';
 import { membershipKinds } from './peer-kinds.ts';
@@ -114,7 +115,7 @@ export class PeerHealth {
     if (this.#timer !== undefined) return;
     this.#transport.handle(membershipKinds.ping, ({ from, body, ageMs }) => {
       const peer = this.#byId.get(from);
-      if (peer === undefined) throw new RedisError(noMember);
+      if (peer === undefined) throw new RedisError(wireText.notMember);
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
       const welcomed = this.#options.welcome(from);

@@ -15,10 +15,10 @@
  * reused after a crash.
  */
 import { assert } from '../../base/assert.ts';
+import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { majorityOf, ProposerCore } from './ballot-core.ts';
 import {
@@ -185,7 +185,7 @@ export class Proposing {
     tally.reachable.add(acceptor);
     const text = textOf(error);
     // The acceptor's layout may predate this node joining the ring.
-    if (text === noMember) this.#noteOlder(acceptor, tally);
+    if (decodeErrorCode(text) === 'not-member') this.#noteOlder(acceptor, tally);
     else tally.refused.set(acceptor, text);
   }
 

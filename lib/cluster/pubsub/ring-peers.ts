@@ -8,10 +8,10 @@
  * failed.
  */
 import type { ByteWriter } from '../../base/byte-writer.ts';
+import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Deferred, isLater, type Later, nothing } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { noMember } from '../gossip/peer-kinds.ts';
 import type { PeerId, Request, Transport } from '../transport/transport.ts';
 import { allChanged, changesTopic, type TargetKind } from './channels.ts';
 import { pubsubKinds } from './peer-kinds.ts';
@@ -236,7 +236,7 @@ export class RingPeers implements Peers {
   }
 
   #checkMember(from: PeerId): void {
-    if (!this.#members.isMember(from)) throw new RedisError(noMember);
+    if (!this.#members.isMember(from)) throw new RedisError(wireText.notMember);
   }
 
   /** True if the same or a later message from that process has already been received. */

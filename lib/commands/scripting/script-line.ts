@@ -1,3 +1,8 @@
+/**
+ * Batches the scripts that one client pipelines in a ring, where every transaction costs messages
+ * to other nodes. Scripts that arrive while one is in flight are queued, and then run in order as a
+ * single transaction.
+ */
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { after, Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';

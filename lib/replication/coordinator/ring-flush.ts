@@ -46,9 +46,7 @@ export async function flushRing(parts: FlushParts, dbs: readonly number[]): Prom
 export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Stamp> {
   const { ring, store, counts, settings, system } = parts;
   if (store.state === 'fenced') {
-    throw new RedisError(
-      `CLUSTERDOWN need ${ring.active.length} members, but this node is not accepting writes`,
-    );
+    throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
   }
   const asked = countAsked(parts);
   const wanted = Math.max(...dbs.map((db) => settings().quorum(db).wanted));

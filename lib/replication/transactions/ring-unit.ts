@@ -1,3 +1,8 @@
+/**
+ * One transaction in a ring, from its arrival to its reply: its deadline, and the backend that it
+ * runs on once ring-units.ts schedules it. Thousands can be in flight, so it is a single object
+ * without closures.
+ */
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
 import type { LongWaits } from '../../base/runtime/long-waits.ts';

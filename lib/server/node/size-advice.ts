@@ -1,3 +1,4 @@
+/** Logs advice for operators about the size of the ring. */
 import type { System } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { OperationSettings } from '../../replication/coordinator/common/parts.ts';

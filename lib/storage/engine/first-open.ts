@@ -7,6 +7,7 @@ import type { System } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { aloneName, type CleanStop, readRemains, removeMarker } from './clean-stop.ts';
 import { checkBatchRows, type OpenCheck } from './open-check.ts';
+import { damagedFileError } from './open-failure.ts';
 import type { OpenNotes, Purpose, Storage } from './storage.ts';
 
 export interface OpenReport {
@@ -94,7 +95,7 @@ async function openAsPossible(
 function cutOf(marker: CleanStop | undefined, { lastNumber }: OpenCheck): StoreError | undefined {
   if (marker === undefined || lastNumber >= marker.lastBatch) return undefined;
   const what = `it ends at batch ${lastNumber}, but was shut down at batch ${marker.lastBatch}`;
-  return new StoreError('cannot-open', `level is damaged (${what})`);
+  return damagedFileError('level', what);
 }
 
 function trusted(marker: CleanStop | undefined, check: OpenCheck): CleanStop | undefined {

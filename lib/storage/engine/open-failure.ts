@@ -11,8 +11,6 @@ const restore = 'restore the data directory from a backup, or start with an empt
  * which they already name.
  */
 const remedies: readonly (readonly [words: RegExp, remedy: string])[] = [
-  [/^\S+ is damaged/, `${restore}, or recover the readable data with 'salvage yes'`],
-  [/is of a later moment/, 'empty the data directory before restoring a backup into it'],
   [
     /EACCES|EPERM|Permission denied/i,
     'make the user running this process the owner of the directory and its files',
@@ -22,12 +20,28 @@ const remedies: readonly (readonly [words: RegExp, remedy: string])[] = [
   [/EISDIR|Is a directory|EIO|Input\/output error|Corruption/i, restore],
 ];
 
+/** The data directory cannot be opened, and the remedy is known. */
+export class OpenError extends StoreError {
+  readonly remedy: string;
+
+  constructor(detail: string, remedy: string) {
+    super('cannot-open', detail);
+    this.remedy = remedy;
+  }
+}
+
+export function damagedFileError(name: string, problem: string): OpenError {
+  const remedy = `${restore}, or recover the readable data with 'salvage yes'`;
+  return new OpenError(`${name} is damaged (${problem})`, remedy);
+}
+
 export function openFailure(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, detail = '' } = error;
   if (code === 'full')
     return new StoreError('full', 'free disk space for the data directory', error);
   if (code === 'locked' || code === 'closed') return error;
-  const remedy = remedies.find(([words]) => words.test(detail))?.[1];
+  const remedy =
+    error instanceof OpenError ? error.remedy : remedies.find(([words]) => words.test(detail))?.[1];
   return new StoreError('cannot-open', remedy ? `${detail}: ${remedy}` : detail, error);
 }

@@ -364,7 +364,7 @@ describe('Store with corrupt LevelDB files', () => {
     await store.close();
     const lay = (): Promise<void> => cp(join(home, 'data'), directory, { recursive: true });
     await lay();
-    expect(await refusalOf(directory)).to.match(/\.log is of a later moment .*: empty the data/);
+    expect(await refusalOf(directory)).to.match(/\.log is newer .*: empty the data/);
     await rm(directory, { recursive: true });
     await lay();
     expect(await inspect([directory])).to.deep.equal([whole]);

@@ -1,3 +1,11 @@
+/**
+ * Lists the members that may coordinate a key, in order of preference. All nodes choose the same
+ * first member, so a key's writes execute on one node, in one order.
+ *
+ * Routes follow the oldest active layout, which all members retire at nearly the same time. A
+ * suspect owner remains a candidate until it is marked down. Otherwise, nodes that disagree about a
+ * brief silence would send writes to different owners.
+ */
 import { NotCoordinator } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Succession } from '../../../cluster/leadership/succession.ts';

@@ -8,7 +8,8 @@
  * `fullCheck` is set. It is set when the previous process died before finishing its first full
  * scan, because LevelDB may have aborted it.
  */
-import { StoreError } from '../../../base/errors.ts';
+import type { StoreError } from '../../../base/errors.ts';
+import { damagedFileError } from '../open-failure.ts';
 import type { SmallFiles } from '../storage.ts';
 import type { DiskFiles } from './disk-files.ts';
 import { Damage } from './engine-bytes.ts';
@@ -116,5 +117,5 @@ export function refusing<T>(name: string, check: () => T): T {
 }
 
 function refusal(name: string, what: string): StoreError {
-  return new StoreError('cannot-open', `level/${name} is damaged (${what})`);
+  return damagedFileError(`level/${name}`, what);
 }

@@ -9,8 +9,8 @@
  *
  *   file = a checksummed row: lines of `name length crc32`
  */
-import { StoreError } from '../../../base/errors.ts';
 import { aloneName, markerName } from '../clean-stop.ts';
+import { damagedFileError, OpenError } from '../open-failure.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from '../row.ts';
 import type { SmallFiles } from '../storage.ts';
 
@@ -75,7 +75,10 @@ export class LeftFiles {
     const newest = Math.max(...listed.map(({ name }) => logNumber(name)));
     const later = (await this.#engineNames()).find((name) => logNumber(name) > newest);
     if (later !== undefined) {
-      throw new StoreError('cannot-open', `${later} is of a later moment than the other files`);
+      throw new OpenError(
+        `${later} is newer than the other files`,
+        'empty the data directory before restoring a backup into it',
+      );
     }
   }
 
@@ -87,7 +90,8 @@ export class LeftFiles {
   async #listed(): Promise<readonly LeftFile[]> {
     const row = await this.#files.read(listName);
     if (row === undefined) return [];
-    if (!isSound(listKey, row, this.#crc32)) throw damaged(listName, 'it fails its checksum');
+    if (!isSound(listKey, row, this.#crc32))
+      throw damagedFileError(listName, 'it fails its checksum');
     const lines = row.toString('latin1', bodyStart, bodyEnd(row)).trimEnd().split('\n');
     return lines.map((line) => {
       const [name = '', bytes, crc] = line.split(' ');
@@ -113,11 +117,7 @@ function logNumber(name: string): number {
 
 function compare(listed: LeftFile, present: LeftFile | undefined): void {
   const { name, bytes, crc } = listed;
-  if (present === undefined) throw damaged(name, 'it is missing');
-  if (present.bytes < bytes) throw damaged(name, 'it is truncated');
-  if (present.bytes > bytes || present.crc !== crc) throw damaged(name, 'it has changed');
-}
-
-function damaged(name: string, what: string): StoreError {
-  return new StoreError('cannot-open', `${name} is damaged (${what})`);
+  if (present === undefined) throw damagedFileError(name, 'it is missing');
+  if (present.bytes < bytes) throw damagedFileError(name, 'it is truncated');
+  if (present.bytes > bytes || present.crc !== crc) throw damagedFileError(name, 'it has changed');
 }
