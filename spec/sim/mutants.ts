@@ -76,6 +76,7 @@ export const mutants: readonly Mutant[] = [
     name: 'V6',
     why: 'actors are reused after a crash',
     only: 'small',
+    runs: 4000,
     edits: [
       {
         file: 'lib/storage/records/actor-rule.ts',
@@ -189,7 +190,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'Q2',
-    why: 'EXEC does not look again at what was watched',
+    why: 'EXEC does not recheck watched keys',
     edits: [
       {
         file: 'lib/commands/transactions/versions.ts',
@@ -211,7 +212,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'Q4',
-    why: 'WAIT counts every owner that answers',
+    why: 'WAIT counts owners that lack the write',
     edits: [
       {
         file: 'lib/replication/coordinator/holders.ts',

@@ -400,7 +400,7 @@ compareWithRedis('DUMP and RESTORE', {
       RESTORE b 0 ${v} IDLETIME 10
       RESTORE c 0 ${v} FREQ 10
       MGET b c`,
-    'RESTORE with mistakes': raw`
+    'RESTORE with invalid arguments': raw`
       RESTORE a 0
       RESTORE a 0 ${v} IDLETIME -1
       RESTORE a 0 ${v} IDLETIME x

@@ -155,7 +155,7 @@ const scenarios = {
     HSET h b 1
     HGETALL h
     TTL h`,
-  'OBJECT tells of collections as Redis does': raw`
+  'OBJECT and MEMORY USAGE on collections': raw`
     HSET h a 1
     OBJECT ENCODING h
     OBJECT REFCOUNT h
@@ -196,7 +196,7 @@ const scenarios = {
     EXEC
     @KEYS *
     EVAL "return redis.call('scan', 0, 'type', 'hash')" 0`,
-  'SCAN by type sees what its transaction has made of a key': raw`
+  'SCAN TYPE sees type changes made in the same transaction': raw`
     HSET one f 1
     SET two 1
     MULTI
@@ -209,7 +209,7 @@ const scenarios = {
     SCAN 0 TYPE string COUNT 100
     EXEC
     EVAL "redis.call('del', 'two') redis.call('set', 'two', 1) return redis.call('scan', 0, 'type', 'string')" 0`,
-  'WATCH sees elements': raw`
+  'WATCH detects changes to hash fields': raw`
     HSET h a 1
     WATCH h
     b: HSET h a 2

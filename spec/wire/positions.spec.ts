@@ -50,7 +50,7 @@ const scenarios = {
     GEOPOS e ne sw zero west east
     GEOHASH e ne sw zero west east
     GEODIST e ne sw`,
-  'GEOADD with mistakes': raw`
+  'GEOADD with invalid arguments': raw`
     GEOADD g 200 10 x
     GEOADD g 10 86 x
     GEOADD g x 10 x

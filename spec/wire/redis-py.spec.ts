@@ -36,7 +36,7 @@ def add(p):
 assert r.transaction(add, 'counter') == [True]
 assert tries == [0, 10] and r.get('counter') == b'11'`,
 
-  'tells a WatchError': `
+  'raises WatchError when a watched key has changed': `
 with r.pipeline() as p:
     p.watch('k')
     r.set('k', 1)

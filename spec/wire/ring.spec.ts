@@ -127,7 +127,9 @@ describe('a ring that is restarted node by node', () => {
     await Promise.all([ring().node(0).kill('SIGKILL'), ring().node(1).kill('SIGKILL')]);
     const client = await RawClient.connect(ring().node(2).port);
     const reply = 'CLUSTERDOWN need 2 replicas, 1 reachable';
-    await until('PING says it', async () => String(await client.command('PING')).includes(reply));
+    await until('PING returns CLUSTERDOWN', async () =>
+      String(await client.command('PING')).includes(reply),
+    );
     expect(await ring().node(2).info('serving')).to.equal('0');
     await ring().restart(0);
     await until('PING is answered', async () => (await client.command('PING')) === 'PONG');
@@ -143,7 +145,7 @@ describe('a ring of five processes', () => {
   });
 
   it('keeps serving on the other nodes when one is killed, and catches it up after its restart', async () => {
-    const work = new SteadyLoad(ring().nodes, load).start();
+    const work = new SteadyLoad(ring().nodes, { ...load, name: 'kill' }).start();
     await goesOn(work);
     await ring().node(2).kill('SIGKILL');
     await seesUp(ring(), 0, 4);
@@ -159,7 +161,7 @@ describe('a ring of five processes', () => {
   });
 
   it('keeps serving on the other nodes when one is paused, and catches it up when it resumes', async () => {
-    const work = new SteadyLoad(ring().nodes, load).start();
+    const work = new SteadyLoad(ring().nodes, { ...load, name: 'pause' }).start();
     await goesOn(work);
     await ring().node(1).kill('SIGSTOP');
     await seesUp(ring(), 0, 4);
@@ -174,7 +176,7 @@ describe('a ring of five processes', () => {
   });
 
   it('recovers its membership and every acknowledged write after all nodes are killed', async () => {
-    const work = new SteadyLoad(ring().nodes, { ...load, everyMs: 0 }).start();
+    const work = new SteadyLoad(ring().nodes, { ...load, name: 'kill-all', everyMs: 0 }).start();
     await goesOn(work);
     await ring().killAll('SIGKILL');
     await work.stop();

@@ -67,7 +67,7 @@ export const scenarios: { readonly [title: string]: string } = {
     GET a
     SET a 1 PXAT 1 GET
     EXISTS a`,
-  'SET with options that are wrong': raw`
+  'SET with invalid options': raw`
     SET a 1 NX XX
     SET a 1 XX NX
     SET a 1 EX
@@ -509,7 +509,7 @@ export const scenarios: { readonly [title: string]: string } = {
     DEL c
     DEL c
     DBSIZE`,
-  'EXPIRE and its kin': raw`
+  'EXPIRE and related commands': raw`
     EXPIRE missing 10
     SET a 1
     TTL a
@@ -691,7 +691,7 @@ export const scenarios: { readonly [title: string]: string } = {
     SCAN 0 COUNT 10 foo bar
     SCAN x foo
     SCAN`,
-  'SCAN looks at as many keys as it is asked to': raw`
+  'SCAN honours a large COUNT': raw`
     EVAL "for n = 1, 12000 do redis.call('set', 'k' .. n, n) end" 0
     EVAL "local page = redis.call('scan', 0, 'count', 100000) return {page[1], #page[2]}" 0
     SCAN 0 COUNT 100000 MATCH k11999`,
@@ -1083,7 +1083,7 @@ export const scenarios: { readonly [title: string]: string } = {
     a: CONFIG SET requirepass ""
     c: AUTH secret
     a: PING`,
-  'CLIENT names and facts': raw`
+  'CLIENT subcommands and their argument errors': raw`
     CLIENT GETNAME
     CLIENT SETNAME me
     CLIENT GETNAME
@@ -1496,7 +1496,7 @@ export const scenarios: { readonly [title: string]: string } = {
     FUNCTION STATS
     EXEC
     FUNCTION LIST`,
-  'TIME never tells the same twice': raw`
+  'TIME returns a different value on each call': raw`
     MULTI
     EVAL "local now = redis.call('time') return redis.call('sadd', KEYS[1], now[1] .. now[2])" 1 k
     EVAL "local now = redis.call('time') return redis.call('sadd', KEYS[1], now[1] .. now[2])" 1 k

@@ -190,7 +190,7 @@ const scenarios = {
     ZCOUNT missing x 1
     ZCOUNT missing 0 1
     ZCOUNT a 1`,
-  'ZRANGE by name': raw`
+  'ZRANGE BYLEX': raw`
     ZADD a 0 a 0 b 0 bb 0 c 0 "\xff" 0 ""
     ZRANGE a - + BYLEX
     ZRANGE a [a (c BYLEX
@@ -219,7 +219,7 @@ const scenarios = {
     ZLEXCOUNT a (b (c
     ZLEXCOUNT a 1 2
     ZLEXCOUNT missing - +`,
-  'ZRANGE by name over different scores': `
+  'lexicographic ranges over different scores': `
     ZADD a 1 a 2 b 3 c 4 d
     ZADD b 1 c 2 a 3 d 4 b
     ${namedRanges('a').join('\n')}

@@ -44,7 +44,7 @@ export const entryScenarios: { readonly [title: string]: string } = {
     TYPE a
     XLEN missing
     XLEN a b`,
-  'XADD by itself': raw`
+  'XADD with auto-generated IDs': raw`
     ?XADD a * f v
     ?XADD a * f v
     XLEN a
@@ -296,7 +296,7 @@ const mostlyTrimmed = `
 
 export const groupScenarios: { readonly [title: string]: string } = {
   'trimming most entries of a long stream': mostlyTrimmed,
-  'XREAD and its mistakes': raw`
+  'XREAD options and errors': raw`
     XADD a 1-1 n 1
     XADD a 2-1 n 2
     XADD b 1-1 n 1
@@ -340,7 +340,7 @@ export const groupScenarios: { readonly [title: string]: string } = {
     COMMAND GETKEYS XREAD STREAMS a
     COMMAND GETKEYS XREAD STREAMS a b 0
     COMMAND INFO xread xreadgroup`,
-  'XGROUP and its mistakes': raw`
+  'XGROUP subcommands and errors': raw`
     XGROUP CREATE a g 0
     XGROUP CREATE a g x MKSTREAM
     EXISTS a
