@@ -315,7 +315,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(answer.equals(body)).to.equal(true);
       b.transport.handle(2, () => Buffer.alloc(32 * mega));
       expect(await rig.run(a.failure(b, 2))).to.equal(
-        'ERR the answer is longer than a frame may be',
+        'ERR the reply exceeds the maximum frame size',
       );
       const tooLong = a.transport.call(b.peerId, 1, Buffer.alloc(32 * mega), 1000);
       expect(await rig.run(failureOf(tooLong))).to.equal('overloaded');
@@ -449,7 +449,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
       await rig.run(b.transport.stop());
       a.transport.dial(address);
-      await rig.run(a.log.line(/no link to a peer/));
+      await rig.run(a.log.line(/connection to a peer failed/));
       const later = await start(1, { port: address.port });
       await rig.run(a.connected(later));
     });

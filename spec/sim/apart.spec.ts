@@ -90,7 +90,9 @@ describe('cross-shard commands', () => {
       await ask('DYN.CONTEXT', 'TRACK', 'ON');
       expect(await ask('DUMP', 'cart:set')).to.equal(dump.toString('latin1'));
       expect(await ask('RESTORE', '{copy}', 0, dump, 'REPLACE')).to.equal('+OK');
-      expect(await ask('RENAME', '{copy}', '{copy}2')).to.match(/^\+OK|^-ERR .* tracks contexts/);
+      expect(await ask('RENAME', '{copy}', '{copy}2')).to.match(
+        /^\+OK|^-ERR with DYN.CONTEXT TRACK on/,
+      );
     }
   });
 
@@ -111,7 +113,7 @@ describe('cross-shard commands', () => {
     }
     // A concurrent addition to the destination would be lost, so the command is refused.
     const refused = await run('SUNIONSTORE', 'cart:set', ...all('set'));
-    expect(refused).to.match(/^-CROSSSLOT .*give them one {hash tag}/);
+    expect(refused).to.match(/^-CROSSSLOT .*use the same {hash tag}/);
     expect(await run('SCARD', 'cart:set')).to.equal(2);
   });
 
@@ -171,7 +173,7 @@ describe('cross-shard commands', () => {
     }
     expect([...scripts]).to.have.members([
       1,
-      '-ERR a connection that tracks contexts can run this only at an owner of its keys',
+      '-ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys',
     ]);
   });
 

@@ -158,7 +158,9 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
       }
     }
     expect(await run('DYN.GET', 'items', 'FIELD', 'a')).to.match(/^-ERR value is not an integer/);
-    expect(await run('DYN.EXPLAIN', 'items', 'FIELD', 0)).to.match(/^-ERR the items of a list/);
+    expect(await run('DYN.EXPLAIN', 'items', 'FIELD', 0)).to.match(
+      /^-ERR list elements have no names/,
+    );
   });
 });
 

@@ -207,7 +207,7 @@ describe('background repair and cleanup', () => {
       expect(await ring.run(node, 'GET', 'kept')).to.equal('new');
       expect(await ring.run(node, 'GET', 'key1')).to.equal(null);
     }
-    expect(ring.trace.lines.join('\n')).to.contain(`${host}     log: gave up all records`);
+    expect(ring.trace.lines.join('\n')).to.contain(`${host}     log: deleted all local records`);
     expect((await ring.info(2)).get('storage_state')).to.equal('degraded');
   });
 

@@ -22,7 +22,7 @@ import type { History, Referee, Running } from './running.ts';
 
 /** Errors that are legitimate in a healthy ring. Some plans skew the clocks by seconds. */
 const healthyErrors =
-  /^-(UNCERTAIN .* then: )?(ERR value is not|ERR no such key|TOOMANYSIBLINGS|\w+ the clock of)/;
+  /^-(UNCERTAIN .* first error: )?(ERR value is not|ERR no such key|TOOMANYSIBLINGS|\w+ the clock of)/;
 
 /** Time allowed for peers to see a newly joined node as up. */
 const servesWithinMs = 600;

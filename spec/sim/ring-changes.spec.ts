@@ -361,7 +361,7 @@ describe('ring changes', () => {
     ring.mend(0, 1);
     ring.mend(1, 0);
     await ring.time.advance(10_000);
-    expect(ring.trace.lines.join('\n')).to.not.match(/gave up all records/);
+    expect(ring.trace.lines.join('\n')).to.not.match(/deleted all local records/);
     expect(await ring.run(0, 'SET', 'k', 'v')).to.match(/two processes run as this node/);
   });
 

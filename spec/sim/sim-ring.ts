@@ -40,9 +40,9 @@ const shortWaitMs = 10_000;
 const driftMsMax = 50;
 /** Maps fragments of log messages to the coverage marks that they indicate. */
 const marks: readonly (readonly [text: string, mark: string])[] = [
-  ['the storage has been opened again', 'fence entered and left'],
+  ['storage reopened', 'fence entered and left'],
   ['the disk is still full', 'full disk noticed'],
-  ['this node fills itself anew', 'disk rollback detected'],
+  ['this node will be rebuilt', 'disk rollback detected'],
   ['of the batches', 'lost batch found'],
   ['the last batch is', 'torn tail found'],
 ];

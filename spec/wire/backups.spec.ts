@@ -78,7 +78,7 @@ describe('backups', () => {
   it('include the transaction that contains the BGSAVE', async () => {
     for (const line of ['MULTI', 'BGSAVE SCHEDULE', 'SET key committed']) await run(line);
     expect(await run('EXEC')).to.deep.equal(['Background saving scheduled', 'OK']);
-    await server.child.said(/all data is saved/);
+    await server.child.said(/saved the dump file/);
     expect(read('dump.rdb')).to.include('committed');
   });
 
@@ -86,7 +86,7 @@ describe('backups', () => {
     await Promise.allSettled(['BGSAVE', 'SET key latest', 'SHUTDOWN SAVE'].map(run));
     const { code, stdout } = await server.child.exited;
     expect(code).to.equal(0);
-    expect(stdout.match(/all data is saved/g)).to.have.length(2);
+    expect(stdout.match(/saved the dump file/g)).to.have.length(2);
     expect(read('dump.rdb')).to.include('latest');
   });
 

@@ -64,7 +64,7 @@ describe('an embedded node', () => {
   it('aborts a script at lua-time-limit, unless the limit is 0', async () => {
     const node = await begin({ 'lua-time-limit': 1 });
     const long = ['EVAL', 'for i = 1, 2e7 do end return 7', '0'];
-    expect(String(await ask(node, ...long))).to.match(/ran for more than 1 ms: it was ended/);
+    expect(String(await ask(node, ...long))).to.match(/ran for more than 1 ms; it was aborted/);
     expect(await ask(node, 'CONFIG', 'SET', 'lua-time-limit', '0')).to.equal('OK');
     expect(await ask(node, ...long)).to.equal(7);
   });

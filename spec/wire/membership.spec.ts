@@ -151,7 +151,7 @@ describe('a ring that grows from a single node', () => {
     await expectKeys(0, 3);
     expect(await client.get('own')).to.equal(null);
     expect(ended).to.deep.equal([]);
-    expect(await outcome(client, ...words)).to.equal('ERR this node is a member of a ring already');
+    expect(await outcome(client, ...words)).to.equal('ERR this node is already a member of a ring');
   });
 
   it('accepts exactly one of two concurrent ring changes', async () => {
@@ -185,7 +185,7 @@ describe('a ring that grows from a single node', () => {
     );
     const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(crew.at(0).peerPort)];
     expect(await outcome(stranger.client, ...words)).to.equal(
-      `ERR no node of this cluster-name at ${crew.seed(0)}`,
+      `ERR no node with this cluster-name is reachable at ${crew.seed(0)}`,
     );
     expect(await stranger.client.set('still', 'fine')).to.equal('OK');
     await stranger.kill('SIGTERM');
@@ -197,7 +197,7 @@ describe('a ring that grows from a single node', () => {
     crew.join(4, '--partitions', '64');
     const { code, stderr, stdout } = await crew.at(4).child.exited;
     expect(code).to.equal(1);
-    expect(stderr + stdout).to.match(/partitions is 64 .* founded with 1024/);
+    expect(stderr + stdout).to.match(/partitions is 64 .* created with 1024/);
   });
 
   it('rejects writes on both processes when a data directory is cloned', async () => {

@@ -71,7 +71,7 @@ describe('the server process', () => {
       await server.stop();
       const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', server.dir];
       const exit = await runRedynamo(...line, '--partitions', '8');
-      expectRefusal(exit, /partitions is 8 .* founded with 4/);
+      expectRefusal(exit, /partitions is 8 .* created with 4/);
       await server.restart('--partitions', '4');
       await server.remove();
     });

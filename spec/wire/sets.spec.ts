@@ -318,7 +318,7 @@ describe('Random sampling with a negative count', () => {
   ]) {
     it(`rejects a request for more than two million elements: ${pick}`, async () => {
       const answers = await transcribe(server().port, 2, `${fill}\n${pick}`);
-      expect(answers.at(-1)).to.contain('at most 2000000 can be had at once');
+      expect(answers.at(-1)).to.contain('at most 2000000 elements can be returned at once');
     });
   }
 });

@@ -73,7 +73,7 @@ describe('signal handling and logging', () => {
     for (const answer of await Promise.all(guesses)) expect(answer).to.be.an('error');
     await client.command('AUTH', 'secret');
     await client.command('CONFIG', 'SET', 'requirepass', '');
-    const lines = server().child.stdout.match(/a client gave a wrong password/g);
+    const lines = server().child.stdout.match(/client authentication failed/g);
     expect(lines).to.have.length(linesPerPeriod);
   });
 
@@ -94,7 +94,9 @@ describe('signal handling and logging', () => {
     const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo([...line, ...args], prefix);
     if (child.process.stderr !== null) await once(child.process.stderr, 'data');
-    expect(child.stderr).to.match(/^redynamo: log lines have to wait: \w+.*\n$/);
+    expect(child.stderr).to.match(
+      /^redynamo: cannot write to the log; buffering log lines: \w+.*\n$/,
+    );
     const other = await RawClient.connect(port);
     expect(await other.command('SET', 'a', '1')).to.equal('OK');
     await other.close();
@@ -154,7 +156,9 @@ describe('signal handling and logging', () => {
     const line = ['--port', String(server().port), '--bind', '127.0.0.1', '--dir', dir];
     const exit = await runRedynamo(...line, '--logfile', logfile);
     expect(exit).to.include({ code: 1 });
-    expect(readFileSync(logfile, 'utf8')).to.match(/"reason":"[^"]*in use".*the server ends/);
+    expect(readFileSync(logfile, 'utf8')).to.match(
+      /"reason":"[^"]*in use".*exiting after a fatal error/,
+    );
   });
 
   it('refuses to start when logfile is a directory', async () => {

@@ -124,7 +124,7 @@ describe('transactions and scripts in a ring', () => {
     const library = `#!lua name=long\nredis.register_function('f', function(KEYS) ${endless} end)`;
     await client.function('LOAD', library);
     for (const run of [client.eval(endless, 1, 'long'), client.fcall('f', 1, 'long')]) {
-      expect(String(await run.catch(String))).to.match(/ran for more than \d+ ms: it was ended/);
+      expect(String(await run.catch(String))).to.match(/ran for more than \d+ ms; it was aborted/);
     }
     expect(await client.exists('long')).to.equal(0);
   });
@@ -139,7 +139,7 @@ describe('transactions and scripts in a ring', () => {
     await limit(50);
     const answer = await client.eval(source, 2, '{slow}begun', '{slow}bits').catch(String);
     await limit(5000);
-    expect(answer).to.match(/ran for more than 50 ms: it was ended/);
+    expect(answer).to.match(/ran for more than 50 ms; it was aborted/);
     expect(await client.exists('{slow}begun')).to.equal(0);
   });
 

@@ -154,7 +154,7 @@ describe('TLS and Unix socket listeners', () => {
     await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no', logfile });
     await client({ port }).ping().catch(String);
     await node?.stop();
-    expect(readFileSync(logfile, 'utf8')).to.match(/"reason":.*a client failed to begin TLS/);
+    expect(readFileSync(logfile, 'utf8')).to.match(/"reason":.*client TLS handshake failed/);
   });
 
   it('listens on a Unix socket, replacing a leftover socket file', async () => {
@@ -175,7 +175,7 @@ describe('TLS and Unix socket listeners', () => {
     const path = join(dir, 'reserved');
     writeFileSync(path, 'data');
     const refused = await begin({ dir, unixsocket: path }).catch(String);
-    expect(refused).to.include(`cannot listen on ${path}: another file is there`);
+    expect(refused).to.include(`cannot listen on ${path}: a file already exists at that path`);
     writeFileSync(path, '');
     await begin({ dir, unixsocket: path });
     expect(await client({ path }).ping()).to.equal('PONG');

@@ -181,7 +181,9 @@ export class Founding {
     const wasAlone = (await this.#spare.read()) !== undefined;
     if (!wasAlone) return new IdentityError(`${what}. ${replacing}`);
     const { salvage } = this.#options;
-    return new IdentityError(salvage ? what : `${what}, or keep what can be read ('salvage yes')`);
+    return new IdentityError(
+      salvage ? what : `${what}, or recover the readable data with 'salvage yes'`,
+    );
   }
 
   /** The error returned for writes once this empty node has started to join another ring. */

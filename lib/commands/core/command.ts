@@ -1,6 +1,6 @@
 /**
  * Types for the command table and its handlers. Command metadata (arity, flags, key positions) is
- * declared as data, which drives COMMAND, the dispatcher's checks and docs/commands.md. A handler
+ * declared as data, which drives COMMAND, the dispatcher's checks and docs/reference/commands.md. A handler
  * parses its arguments, calls the coordinator and returns a reply. It never touches a socket.
  */
 

@@ -44,7 +44,7 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
     text: 'no node owns all keys of this script ...',
     meaning:
       'The keys must be updated atomically, but the ring has more than N members and [no ' +
-      'node owns all of them](transactions.md#what-holds). Use the same `{hash tag}` in ' +
+      'node owns all of them](../developing/transactions.md). Use the same `{hash tag}` in ' +
       'their names.',
   },
   {

@@ -147,7 +147,7 @@ describe('LayoutConsensus', () => {
     b.crash('process');
     await world.time.advance(3000);
     const text = await world.time.run(a.propose(proposalOf(a.layout, 20)));
-    expect(text).to.match(/^CLUSTERDOWN need 2 of 3 .* have not heard of the present layout/);
+    expect(text).to.match(/^CLUSTERDOWN need 2 of 3 .* do not have the current layout yet/);
   });
 
   it('rejects a proposal from a non-member', async () => {
@@ -160,7 +160,7 @@ describe('LayoutConsensus', () => {
     expect(world.voters.map(({ id }) => id).sort()[0]).to.equal(a.id);
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.match(/^CLUSTERDOWN/);
     a.layout = b.layout;
-    const text = 'ERR this node is no member of the ring';
+    const text = 'ERR this node is not a member of the ring';
     expect(await world.time.run(a.propose(proposalOf(a.layout, 10)))).to.equal(text);
   });
 
@@ -252,7 +252,9 @@ describe('LayoutConsensus', () => {
     a.crash('process');
     a.disk.flip('ballot');
     await a.start();
-    expect(a.disk.log.join()).to.match(/one of two copies is damaged.*ballot/);
+    expect(a.disk.log.join()).to.match(
+      /one of the two copies of a metadata row is damaged.*ballot/,
+    );
     a.crash('process');
     a.disk.flip('ballot');
     a.disk.flip('ballot-1');

@@ -45,7 +45,7 @@ describe('ClockSkewMonitor', () => {
       of: 'writes',
       text:
         'CLUSTERDOWN the clock of this node is 2592000 s ahead of those of the others: it takes ' +
-        'no writes until that is right',
+        'writes are refused until it is corrected',
     });
     watch.look([-5000, -5000]);
     expect(watch.refusal?.text, 'set too far back').to.include('5 s behind');

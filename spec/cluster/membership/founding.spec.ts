@@ -85,7 +85,7 @@ describe('a node without seeds', () => {
     site.crash('process');
     site.start({ settings: { partitions: 128 }, given: ['partitions'] });
     await world.time.advance(1000);
-    expect(String(site.error)).to.match(/partitions is 128 .* founded with 64/);
+    expect(String(site.error)).to.match(/partitions is 128 .* created with 64/);
   });
 
   it('keeps its existing ring when seeds are configured later', async () => {
@@ -143,7 +143,7 @@ describe('a node without seeds', () => {
     site.crash('process');
     site.start();
     expect(await world.settled(site)).to.deep.equal([founded]);
-    expect(site.said(/it was alone, and goes on alone/)).to.equal(true);
+    expect(site.said(/recreating this single-node ring/)).to.equal(true);
   });
 
   it('refuses to start if its identity has a newer format', async () => {
@@ -154,7 +154,7 @@ describe('a node without seeds', () => {
     );
     await world.time.run(site.store?.write(later));
     site.crash('process');
-    expect(await refusal()).to.match(/has format 9, this version knows 1/);
+    expect(await refusal()).to.match(/has format 9, but this version supports only 1/);
   });
 });
 
@@ -197,7 +197,7 @@ describe('creating a multi-node ring', () => {
     expect(states[0]?.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'b', 'c']);
     expect(states[0]?.members.map(({ host }) => host).sort()).to.deep.equal(['a', 'b', 'c']);
     expect(a.said(/^founded a ring/)).to.equal(true);
-    expect(a.said(/^a member has taken the ring .*"b"/)).to.equal(true);
+    expect(a.said(/^a member accepted the ring offer .*"b"/)).to.equal(true);
   });
 
   it('re-forms the ring without seeds after all nodes lose power', async () => {
@@ -310,7 +310,7 @@ describe('creating a multi-node ring', () => {
     a.crash('power');
     c.start({ seeds });
     expectOneRing(await world.settled(b, c));
-    expect(b.said(/^a member has taken the ring .*"c"/)).to.equal(true);
+    expect(b.said(/^a member accepted the ring offer .*"c"/)).to.equal(true);
   });
 
   it('offers the ring again to a member that lost it but kept its node ID', async () => {
@@ -323,7 +323,7 @@ describe('creating a multi-node ring', () => {
     c.start({ seeds });
     const after = await world.settled(c);
     expect(after.map(agreed)).to.deep.equal(before.slice(2).map(agreed));
-    expect(b.said(/^a member has taken the ring .*"c"/)).to.equal(true);
+    expect(b.said(/^a member accepted the ring offer .*"c"/)).to.equal(true);
   });
 
   it('waits for a member with a conflicting configuration, and logs it on both sides', async () => {

@@ -46,9 +46,9 @@ describe('node identity', () => {
       ringKey: Buffer.alloc(ringKeyBytes),
     };
     const changes: readonly [string, Partial<RingSettings>, RegExp][] = [
-      ['cluster-name', { clusterName: 'other' }, /^cluster-name is other .* founded with carts$/],
-      ['partitions', { partitions: 64 }, /^partitions is 64 .* founded with 1024$/],
-      ['quorum', { n: 5 }, /^N of quorum is 5 .* founded with 3$/],
+      ['cluster-name', { clusterName: 'other' }, /^cluster-name is other .* created with carts$/],
+      ['partitions', { partitions: 64 }, /^partitions is 64 .* created with 1024$/],
+      ['quorum', { n: 5 }, /^N of quorum is 5 .* created with 3$/],
     ];
     for (const [given, change, message] of changes) {
       const wanted = { ...settings, ...change };

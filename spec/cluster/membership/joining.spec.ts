@@ -14,7 +14,7 @@ import { type Site, World } from './sites.ts';
 const { hashes } = realSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
 const lostDisk =
-  'CLUSTERDOWN this node has lost its data: it is a of a ring that exists; start it empty with ' +
+  'CLUSTERDOWN this node has lost its data: it was member a of an existing ring; restart it with an empty data directory, ' +
   'seeds and --replace-node a';
 
 describe('joining a ring', () => {
@@ -110,7 +110,7 @@ describe('joining a ring', () => {
     d.start({ seeds: ['a'] });
     await world.time.advance(8000);
     expect(d.belonging).to.equal(undefined);
-    expect(d.said(/^the ring does not let this node in yet .*b is down: start/)).to.equal(true);
+    expect(d.said(/^the ring cannot admit this node yet .*b is down: start/)).to.equal(true);
     await world.time.advance(10_000);
     expect(d.said(/^waiting for a ring .*b is down: .*--replace-node b/)).to.equal(true);
     b.start();
@@ -136,7 +136,7 @@ describe('joining a ring', () => {
     const [d] = world.sites('d') as [Site];
     d.start({ seeds: ['a'], replace: 'b' });
     await world.time.advance(1000);
-    expect(d.said(/not let this node in yet .*whether b is dead is not certain/)).to.equal(true);
+    expect(d.said(/not admit this node yet .*whether b is dead is not certain/)).to.equal(true);
     await replaced(dead, a, c, d);
     expect(d.ring.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'c', 'd']);
   });
@@ -166,7 +166,7 @@ describe('joining a ring', () => {
     const [d] = world.sites('d') as [Site];
     d.start({ seeds: ['a'], settings: { partitions: 4 }, given: ['partitions'] });
     await world.time.advance(3000);
-    expect(String(d.error)).to.match(/partitions is 4 .* founded with \d+/);
+    expect(String(d.error)).to.match(/partitions is 4 .* created with \d+/);
     expect(a.ring.layout.version).to.equal(2);
   });
 
@@ -179,8 +179,10 @@ describe('joining a ring', () => {
     await replaced(dead, a, c, d);
     b.start();
     await world.until(() => b.refusal !== undefined);
-    expect(b.refusal).to.equal('CLUSTERDOWN this node was removed from its ring: start it empty');
-    expect([a, c, d].some((site) => site.said(/given up has come back/))).to.equal(true);
+    expect(b.refusal).to.equal(
+      'CLUSTERDOWN this node was removed from its ring: restart it with an empty data directory',
+    );
+    expect([a, c, d].some((site) => site.said(/rejected a node that was removed/))).to.equal(true);
     expect(b.id).to.equal(dead);
     expect(a.ring.layout.members).not.to.include(dead);
   });
@@ -206,13 +208,13 @@ describe('a node restored from a backup of its original single-node ring', () =>
     b.start({ seeds: ['a'] });
     c.start({ seeds: ['a'] });
     await world.rest(3, a, b, c);
-    expect(a.said(/fills itself anew/)).to.equal(false);
+    expect(a.said(/will be rebuilt/)).to.equal(false);
     a.crash('process');
     a.disk.copyOf(backup.disk);
     a.start();
     const states = await world.rest(3, a, b, c);
     expect(new Set(states.map(({ layout }) => layout.version)).size).to.equal(1);
-    expect(a.said(/fills itself anew/)).to.equal(true);
+    expect(a.said(/will be rebuilt/)).to.equal(true);
   });
 });
 
@@ -262,7 +264,7 @@ describe("a ring's creator that has lost its disk", () => {
     d.start({ seeds: ['b'] });
     await world.time.advance(10_000);
     expect([d.refusal, e.refusal]).to.deep.equal([undefined, undefined]);
-    expect(d.said(/a node of another ring is where a peer should be/)).to.equal(true);
+    expect(d.said(/found a node of another ring at a peer address/)).to.equal(true);
   });
 });
 
@@ -340,7 +342,7 @@ describe('DYN.RING JOIN on an empty node', () => {
   it('rejects writes once a join starts, and accepts them again if it fails', async () => {
     const failing = join(b, 'x');
     expect(b.refusal).to.equal('LOADING this node is joining a ring');
-    expect(await join(b, 'a')).to.equal('ERR this node is joining a ring already');
+    expect(await join(b, 'a')).to.equal('ERR this node is already joining a ring');
     expect(await failing).to.match(/^ERR no node/);
     expect(b.refusal).to.equal(undefined);
     expect(await join(b, 'a')).to.equal('OK');
@@ -379,7 +381,9 @@ describe('DYN.RING JOIN on an empty node', () => {
     b.start({ seeds: ['a'] });
     await world.time.advance(5000);
     expect(b.topology.isAlone).to.equal(true);
-    expect(b.said(/this node stays in its own: DYN.RING JOIN moves an empty one/)).to.equal(true);
+    expect(b.said(/this node stays in its own; use DYN.RING JOIN to move an empty node/)).to.equal(
+      true,
+    );
   });
 
   it('refuses to join if it stores any record', async () => {
@@ -395,12 +399,14 @@ describe('DYN.RING JOIN on an empty node', () => {
     const [c] = world.sites('c') as [Site];
     c.start({ seeds: ['b'] });
     await world.rest(2, b, c);
-    expect(await join(b, 'a')).to.equal('ERR this node is a member of a ring already');
-    expect(await join(c, 'a')).to.equal('ERR this node is a member of a ring already');
+    expect(await join(b, 'a')).to.equal('ERR this node is already a member of a ring');
+    expect(await join(c, 'a')).to.equal('ERR this node is already a member of a ring');
   });
 
   it('refuses to join an address that is unreachable or is its own', async () => {
-    expect(await join(b, 'x')).to.equal('ERR no node of this cluster-name at x:17000');
+    expect(await join(b, 'x')).to.equal(
+      'ERR no node with this cluster-name is reachable at x:17000',
+    );
     expect(await join(b, '127.0.0.1')).to.equal('ERR 127.0.0.1:17000 is this node');
     expect(await join(b, 'b')).to.match(/^ERR /);
     expect(hasRow(b, 'identity')).to.equal(true);
@@ -411,7 +417,7 @@ describe('DYN.RING JOIN on an empty node', () => {
     b.start({ settings: { partitions: 64 }, given: ['partitions'], facts: { name: 'a' } });
     await world.settled(b);
     await world.time.advance(1000);
-    expect(await join(b, 'a')).to.equal('ERR a living member is called a');
+    expect(await join(b, 'a')).to.equal('ERR a live member is already named a');
     expect(hasRow(b, 'identity')).to.equal(true);
     expect(b.topology.isAlone).to.equal(true);
   });

@@ -122,7 +122,7 @@ describe('RingChanges', () => {
     expect(a.ring.layout).to.include({ version: 3, n: 2 });
     void c.membership?.left();
     expect(c.refusal).to.equal(
-      'CLUSTERDOWN this node has left its ring: start it empty to join again',
+      'CLUSTERDOWN this node has left its ring: restart it with an empty data directory to join again',
     );
     await world.until(() => [a, b].every(({ topology }) => !topology.isKnown(c.id)));
     c.wipe();
@@ -182,7 +182,7 @@ describe('RingChanges', () => {
 
   it('removes a dead member but never a live one', async () => {
     const dead = c.id;
-    const alive = 'ERR c is alive: let it leave, or stop it first';
+    const alive = 'ERR c is alive: use DYN.RING LEAVE, or stop it first';
     expect(await run(changesOf(a).remove('c', false))).to.equal(alive);
     expect(await run(changesOf(a).remove('c', true))).to.equal(alive);
     expect(await run(changesOf(a).remove('a', true))).to.match(/^ERR a is alive/);
@@ -205,7 +205,7 @@ describe('RingChanges', () => {
     expect(a.ring.layout.version).to.equal(2);
     expect(await run(changesOf(a).remove('b', true))).to.equal('OK');
     expect(a.topology.isRemoved(dead[0] ?? '')).to.equal(true);
-    expect(a.said(/a member is removed without a majority/)).to.equal(true);
+    expect(a.said(/removing a member without a majority/)).to.equal(true);
   });
 
   it('admits waiting replacement nodes after the dead members are removed with FORCE', async () => {
@@ -214,7 +214,7 @@ describe('RingChanges', () => {
     await world.until(() => downOf(a).length === 2);
     d.start({ seeds: ['a'], replace: 'b' });
     e.start({ seeds: ['a'], replace: 'c' });
-    await world.until(() => a.said(/^nodes that ask to join have to wait/));
+    await world.until(() => a.said(/^cannot admit the joining nodes yet/));
     expect(await run(changesOf(a).remove('b', true))).to.equal('OK');
     // Waiting nodes repeat their join request every second.
     await world.time.advance(3000);
@@ -294,7 +294,7 @@ describe('RingChanges', () => {
     alone.start();
     await world.time.advance(5000);
     expect(e.belonging).to.equal(undefined);
-    expect(e.said(/does not let this node in yet .*another change is in progress/)).to.equal(true);
+    expect(e.said(/cannot admit this node yet .*another change is in progress/)).to.equal(true);
     expect(await world.time.run(alone.joinAnother('b'))).to.equal(
       'BUSY another change is in progress',
     );
@@ -327,7 +327,7 @@ describe('RingChanges', () => {
     const conflict = (site: Site, other: Site): boolean =>
       site.membership?.exchange.conflictsWith(other.id) === true;
     await world.until(() => conflict(b, d) && conflict(d, b));
-    expect(b.said(/another layout of this version/)).to.equal(true);
+    expect(b.said(/conflicting layout with the same version/)).to.equal(true);
     expect(b.membership?.exchange.hasConflict).to.equal(true);
     await world.time.advance(10_000);
     expect(b.topology.isRemoved(c.id)).to.equal(true);

@@ -98,7 +98,7 @@ describe('ring table encoding', () => {
       { ...one, members: [...one.members].reverse() },
       { ...one, members: one.members.slice(1) },
     ]) {
-      expect(() => encodeRing(wrong)).to.throw('a table is sound before it is stored');
+      expect(() => encodeRing(wrong)).to.throw('cannot encode an invalid ring table');
     }
   });
 });
@@ -204,7 +204,7 @@ describe('stored ring membership', () => {
     disk.flip('ring-0');
     disk.flip('ring-1');
     await disk.open();
-    expect(await refusal()).to.match(/the ring of this node is damaged: restore the data dir/);
+    expect(await refusal()).to.match(/the stored ring table is damaged: restore the data dir/);
   });
 
   it('fails to load when both tables are missing, except in a single-node ring', async () => {
@@ -232,7 +232,9 @@ describe('stored ring membership', () => {
     await remember(tableOf(3, 1));
     const later = sealMeta('ring-0', Buffer.alloc(100, 9), disk.system.hashes.crc32);
     await disk.time.run(disk.store.write([later]));
-    expect(await refusal()).to.match(/ring of this node has format 9, this version knows 2/);
+    expect(await refusal()).to.match(
+      /stored ring table has format 9, but this version supports only 2/,
+    );
   });
 
   it('loads an identity without a table from the oldest directory format', async () => {
@@ -280,7 +282,7 @@ describe('stored ring membership', () => {
   it('refuses to write a table before the existing ones have been read', async () => {
     const unread = new Disk(new VirtualTime(4));
     await unread.open();
-    expect(() => rememberMembers(unread.store, tableOf(1), unread.system)).to.throw('are read');
+    expect(() => rememberMembers(unread.store, tableOf(1), unread.system)).to.throw('must be read');
   });
 
   it('increments the boot epoch on every start', async () => {

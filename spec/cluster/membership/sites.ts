@@ -299,7 +299,7 @@ async function memberOf(
       membership.heard(ids[member] ?? '', { disk, isEmptied: false, trackers, sentAfterMs });
     },
     numberOf,
-    diskWentBack: () => system.log.notice('fills itself anew'),
+    diskWentBack: () => system.log.notice('will be rebuilt'),
     stateChanged: () => {},
     mayHoldCollections: () => false,
   });

@@ -11,8 +11,16 @@ describe('ServingState', () => {
   it('includes the remedy in the client error and logs it once', () => {
     const reasons: readonly (readonly [(standing: Standing) => void, string, RegExp])[] = [
       [(standing) => standing.lostDisk('n1'), 'everything', /lost its data.* --replace-node n1$/],
-      [(standing) => standing.removed(), 'everything', /was removed .* start it empty$/],
-      [(standing) => standing.left(), 'everything', /has left .* start it empty to join again$/],
+      [
+        (standing) => standing.removed(),
+        'everything',
+        /was removed .* restart it with an empty data directory$/,
+      ],
+      [
+        (standing) => standing.left(),
+        'everything',
+        /has left .* restart it with an empty data directory to join again$/,
+      ],
       [(standing) => standing.twin(), 'writes', /copies of one data directory: stop both/],
     ];
     for (const [happen, of, text] of reasons) {

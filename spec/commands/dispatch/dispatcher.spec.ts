@@ -144,9 +144,9 @@ describe('dispatcher', () => {
     ['fenced', /^-MISCONF Errors writing to the data directory: .*; reads go on$/],
     ['full', /^-MISCONF .*no space left on device.*Writes are refused until/],
     ['unknown', /^-UNCERTAIN acknowledged by 0 of 1, the disk failed during the write$/],
-    ['corrupt', /^-UNAVAILABLE need 1 replica, 0 usable: the record is corrupt here$/],
+    ['corrupt', /^-UNAVAILABLE need 1 replica, 0 usable: the record is corrupt on this node$/],
     ['closed', /^-ERR server is shutting down$/],
-    ['io', /^-ERR the storage failed/],
+    ['io', /^-ERR failed to read from storage/],
   ] as const;
   for (const [code, text] of storeErrors) {
     it(`translates the storage error '${code}' to a client error`, () => {

@@ -75,7 +75,7 @@ describe('DYN.RING', () => {
 
   it('rejects invalid arguments without requesting a change', async () => {
     const port = '-ERR invalid peer port';
-    const weight = '-ERR weight must be 1 to 1000';
+    const weight = '-ERR weight must be between 1 and 1000';
     const syntax = '-ERR syntax error';
     const count = (name: string): string =>
       `-ERR wrong number of arguments for 'dyn.ring|${name}' command`;
@@ -172,7 +172,8 @@ describe('DYN.RING', () => {
 describe('a node that is not allowed to serve clients', () => {
   it('rejects all but diagnostic commands, or only writes, depending on the restriction', async () => {
     const bench = new CommandBench();
-    const text = 'CLUSTERDOWN this node was removed from its ring: start it empty';
+    const text =
+      'CLUSTERDOWN this node was removed from its ring: restart it with an empty data directory';
     await bench.run('set', 'a', 1);
     bench.frame.refusal = { of: 'everything', text };
     for (const line of ['get a', 'set a 2', 'keys *', 'dyn.get a', 'dyn.put a  1']) {

@@ -141,7 +141,7 @@ describe('EXEC in a multi-node ring', () => {
     await pair.run('acl setuser u on nopass ~p +@all');
     await pair.run('auth u x');
     expect(await pair.run('EVAL return{1} 1 p')).to.equal(
-      '-ERR a script of a user with limits has to wait',
+      '-ERR a script run by a restricted user has to wait',
     );
     expect(await pair.run('GET p')).to.equal(null);
     expect(pair.peers).to.deep.equal([]);
@@ -231,7 +231,7 @@ describe('EXEC in a multi-node ring', () => {
   it('returns UNCERTAIN when the reply from the coordinator cannot be decoded', async () => {
     const pair = new Pair('p');
     pair.home.delegate = () => Buffer.of(99);
-    expect(await pair.exec('SET p v')).to.match(/^-UNCERTAIN the answer .* cannot be read/);
+    expect(await pair.exec('SET p v')).to.match(/^-UNCERTAIN the reply .* cannot be read/);
   });
 
   it('returns UNCERTAIN for the whole forwarded transaction when one write is uncertain', async () => {
@@ -270,7 +270,7 @@ describe('MSETNX in a multi-node ring', () => {
   it('returns CROSSSLOT and writes nothing when the keys have no common coordinator', async () => {
     const pair = new Pair('p');
     const crossSlot =
-      '-CROSSSLOT no node owns all keys of this command: give them one {hash tag} in their names';
+      '-CROSSSLOT no node owns all keys of this command: use the same {hash tag} in their names';
     expect(await pair.run('MSETNX p 1 here 2')).to.equal(crossSlot);
     expect(await pair.exec('MSETNX p 1 here 2')).to.deep.equal([crossSlot]);
     expect(await pair.run('EXISTS p here')).to.equal(0);

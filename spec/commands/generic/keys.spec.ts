@@ -26,7 +26,7 @@ for (const late of [false, true]) {
         ['move', 'm', '1'],
       ]) {
         expect(await bench.run(...line)).to.equal(
-          '-UNCERTAIN the target was written, the source could not be deleted: ' +
+          '-UNCERTAIN the target was written, but the source could not be deleted: ' +
             'UNAVAILABLE need 3 replicas, 2 reachable',
         );
       }

@@ -103,7 +103,7 @@ describe('multi-key requests with thousands of keys', () => {
       const frame = new Frame();
       for (const key of refused) frame.coordinator.refuse.set(key, new RedisError('MISCONF full'));
       expect(await frame.run(frame.connect(), 'mset', ...pairs)).to.equal(
-        `-UNCERTAIN ${count - refused.length} of ${count} keys written, then: MISCONF full`,
+        `-UNCERTAIN ${count - refused.length} of ${count} keys written; first error: MISCONF full`,
       );
     }
   });

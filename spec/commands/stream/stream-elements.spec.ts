@@ -88,7 +88,7 @@ describe('stream storage format', () => {
   });
 
   it('rejects an element written in the format of a later release', () => {
-    expect(() => form.readEntry('\x7fabc')).to.throw('has the form of a later release');
+    expect(() => form.readEntry('\x7fabc')).to.throw('uses the format of a later release');
   });
 
   it('encodes elements in the documented, backward-compatible byte layout', () => {

@@ -251,7 +251,7 @@ describe('multi-key commands', () => {
         ['mset down 1 down 2', '-UNAVAILABLE need 2 replicas, 1 reachable'],
         [
           'mset down 1 a 2',
-          '-UNCERTAIN 1 of 2 keys written, then: UNAVAILABLE need 2 replicas, 1 reachable',
+          '-UNCERTAIN 1 of 2 keys written; first error: UNAVAILABLE need 2 replicas, 1 reachable',
         ],
         ['get a', '2'],
         ['mset down 1 lost 2', '-UNCERTAIN acknowledged by 1 of 2'],

@@ -48,14 +48,14 @@ describe('causal context codec', () => {
 
   it('rejects a context for another key or database', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
-    const refused = 'BADCONTEXT the context is of another key';
+    const refused = 'BADCONTEXT the context belongs to another key';
     expect(() => codec.openFor(0, Buffer.from('cart:8'), text)).to.throw(refused);
     expect(() => codec.openFor(1, key, text)).to.throw(refused);
   });
 
   it('rejects a context issued by another ring with a specific error', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
-    expect(() => stranger.open(text)).to.throw('BADCONTEXT the context was made by another ring');
+    expect(() => stranger.open(text)).to.throw('BADCONTEXT the context was issued by another ring');
   });
 
   it('rejects a context with any single character changed, inserted or removed', () => {
@@ -72,7 +72,7 @@ describe('causal context codec', () => {
         expect(open(text.slice(0, at) + text.slice(at + 1))).to.throw(/^BADCONTEXT /);
         expect(open(`${text.slice(0, at)}A${text.slice(at)}`)).to.throw(/^BADCONTEXT /);
       }
-      expect(open(`${text}=`)).to.throw('BADCONTEXT the context is damaged');
+      expect(open(`${text}=`)).to.throw('BADCONTEXT the context is corrupt');
     }
   });
 
@@ -80,12 +80,12 @@ describe('causal context codec', () => {
     const bytes = Buffer.from(codec.seal(0, key, vv), 'base64url');
     bytes[0] = 2;
     const text = Buffer.from(bytes.toString('base64url'));
-    expect(() => codec.open(text)).to.throw('BADCONTEXT format 2 is not known to this version');
+    expect(() => codec.open(text)).to.throw('BADCONTEXT format 2 is not supported by this version');
   });
 
   it('rejects an unsorted version vector even if the MAC is valid', () => {
     const text = Buffer.from(codec.seal(0, key, [...vv].reverse()));
-    expect(() => codec.open(text)).to.throw('BADCONTEXT the context is damaged');
+    expect(() => codec.open(text)).to.throw('BADCONTEXT the context is corrupt');
   });
 
   it('rejects contexts over 64 KB when encoding and decoding', () => {
@@ -94,7 +94,9 @@ describe('causal context codec', () => {
     const longest = codec.seal(0, key, of(3778));
     expect(longest.length).to.be.at.most(65_536);
     expect(codec.openFor(0, key, Buffer.from(longest))).to.have.length(3778);
-    expect(() => codec.seal(0, key, of(3779))).to.throw('ERR a context holds up to 3778 actors');
+    expect(() => codec.seal(0, key, of(3779))).to.throw(
+      'ERR a context can hold at most 3778 actors',
+    );
     expect(() => codec.open(Buffer.alloc(65_537, 'A'))).to.throw('BADCONTEXT');
   });
 });

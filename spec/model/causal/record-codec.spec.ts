@@ -104,7 +104,7 @@ describe('record codec', () => {
 
   it('rejects an unknown record format and reports its number', () => {
     const bytes = Buffer.from(`02${plainHex.slice(2)}`, 'hex');
-    const text = 'record format 2 is not known to this version';
+    const text = 'record format 2 is not supported by this version';
     expect(() => decode(bytes)).to.throw(CodecError, text);
     expect(() => peekWinner(bytes, 0, newWinnerView())).to.throw(CodecError, text);
   });
@@ -116,20 +116,20 @@ describe('record codec', () => {
     const refused: [string, string][] = [
       [`010200${vvOf('2', '1')}`, 'out of order'],
       [`010200${vvOf('1', '1')}`, 'out of order'],
-      [`010100${'000000000001'}${'00000000000000'}`, 'bad dot'],
-      [`010100${'000000000001'}${'20000000000000'}`, 'above all limits'],
+      [`010100${'000000000001'}${'00000000000000'}`, 'invalid dot'],
+      [`010100${'000000000001'}${'20000000000000'}`, 'out-of-range'],
       [`010102${vvOf('1')}${sibling('00', '5')}${sibling('00', '4')}`, 'out of order'],
       [`010102${vvOf('1')}${sibling('00', '5')}${sibling('00', '5')}`, 'out of order'],
       [`010101${vvOf('1')}${sibling('00', '6')}`, 'not covered'],
-      [`010101${vvOf('1')}${sibling('01', '5')}`, 'actor that its record lacks'],
+      [`010101${vvOf('1')}${sibling('01', '5')}`, 'actor that is not in the version vector'],
       [`01810000${vvOf('1')}`, 'canonical'],
       [`010101${vvOf('1')}00${'00000000000005'}41${'00000000000005'}00`, 'canonical'],
       [`010101${vvOf('1')}00${'00000000000005'}81${'00000000000000'}00`, 'canonical'],
-      [`010101${vvOf('1')}00${'00000000000005'}81${'ff000000000000'}00`, 'above all limits'],
-      [`010101${vvOf('1')}00${'00000000000005'}81${'01000000000000'}00`, 'bad expiry'],
-      [`010101${vvOf('1')}00${'00000000000005'}0900`, 'sibling kind 9 is not known'],
-      [`${plainHex}00`, 'behind its end'],
-      ['01ffffffffff7f', 'above all limits'],
+      [`010101${vvOf('1')}00${'00000000000005'}81${'ff000000000000'}00`, 'out-of-range'],
+      [`010101${vvOf('1')}00${'00000000000005'}81${'01000000000000'}00`, 'invalid expiry'],
+      [`010101${vvOf('1')}00${'00000000000005'}0900`, 'sibling kind 9 is not supported'],
+      [`${plainHex}00`, 'trailing bytes'],
+      ['01ffffffffff7f', 'out-of-range'],
     ];
     for (const [hex, text] of refused) {
       expect(() => decode(Buffer.from(hex, 'hex')), hex).to.throw(CodecError, text);
@@ -172,10 +172,10 @@ describe('record codec', () => {
 
   it('rejects declared counts and lengths that exceed the input', () => {
     for (const hex of ['01ffffffff0f00', '0100ffffffff0f', '01ffffffff7fffffffff7f']) {
-      expect(() => decode(Buffer.from(hex, 'hex'))).to.throw(CodecError, 'too early');
+      expect(() => decode(Buffer.from(hex, 'hex'))).to.throw(CodecError, 'truncated');
     }
     const long = plainHex.replace('01026869', '01ffffffff0f6869');
-    expect(() => decode(Buffer.from(long, 'hex'))).to.throw(CodecError, 'too early');
+    expect(() => decode(Buffer.from(long, 'hex'))).to.throw(CodecError, 'truncated');
   });
 
   it('derives the causal state from the version vector and sibling dots, ignoring values', () => {

@@ -134,7 +134,7 @@ describe('record', () => {
   it('throws when replacing a sibling that is not in the record', () => {
     const start = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const renewed = siblingOf({ actor: 3, stamp: 9 });
-    expect(() => replace(start, { actor: 1, stamp: 4 }, renewed)).to.throw('is in the record');
+    expect(() => replace(start, { actor: 1, stamp: 4 }, renewed)).to.throw('must be in the record');
   });
 
   it('rejects a write whose dot is already covered by the record or the context', () => {
@@ -157,14 +157,14 @@ describe('record', () => {
     const faults: [Record, string][] = [
       [{ vv: [two, one], siblings: [] }, 'out of order'],
       [{ vv: [one, one], siblings: [] }, 'out of order'],
-      [{ vv: [{ actor: 1, stamp: 0 }], siblings: [] }, 'bad dot'],
+      [{ vv: [{ actor: 1, stamp: 0 }], siblings: [] }, 'invalid dot'],
       [{ vv: [one], siblings: [siblingOf(two)] }, 'not covered'],
       [{ vv: [two], siblings: [siblingOf(one)] }, 'not covered'],
       [{ vv: [one], siblings: [siblingOf({ actor: 1, stamp: 6 })] }, 'not covered'],
       [{ vv: [one, two], siblings: [siblingOf(two), siblingOf(one)] }, 'out of order'],
       [{ vv: [one], siblings: [siblingOf(one), siblingOf(one)] }, 'out of order'],
-      [{ vv: [one], siblings: [{ ...siblingOf(one), order: 0 }] }, 'bad order'],
-      [{ vv: [one], siblings: [{ ...siblingOf(one), expireAtMs: 2 ** 53 }] }, 'bad expiry'],
+      [{ vv: [one], siblings: [{ ...siblingOf(one), order: 0 }] }, 'invalid order'],
+      [{ vv: [one], siblings: [{ ...siblingOf(one), expireAtMs: 2 ** 53 }] }, 'invalid expiry'],
     ];
     for (const [broken, text] of faults) expect(faultOf(broken)).to.contain(text);
   });

@@ -74,8 +74,8 @@ describe('hybrid logical clock', () => {
 
   it('throws instead of issuing a timestamp that is not a safe integer', () => {
     const clock = new StampClock(Number.MAX_SAFE_INTEGER);
-    expect(() => clock.tick(wallMs)).to.throw('run out of stamps');
+    expect(() => clock.tick(wallMs)).to.throw('run out of timestamps');
     expect(() => clock.lift(2 ** 53)).to.throw('safe integer');
-    expect(() => new StampClock(-1)).to.throw('starts at a stamp');
+    expect(() => new StampClock(-1)).to.throw('initial timestamp must be');
   });
 });

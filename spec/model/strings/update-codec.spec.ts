@@ -98,22 +98,22 @@ describe('update codec', () => {
 
   it('rejects malformed and non-canonical encodings', () => {
     const refused: readonly (readonly [string, string])[] = [
-      ['', 'too early'],
-      ['00', 'update kind 0 is not known'],
-      ['0a', 'update kind 10 is not known'],
+      ['', 'truncated'],
+      ['00', 'update kind 0 is not supported'],
+      ['0a', 'update kind 10 is not supported'],
       ['0120', 'canonical'],
       ['010c', 'canonical'],
       ['0103', 'canonical'],
       ['010100000000000000', 'canonical'],
-      ['0101ff000000000000', 'above all limits'],
-      ['010101000000000000', 'above all limits'],
-      ['070100000000000000', 'above all limits'],
-      ['0400000000000000', 'too early'],
+      ['0101ff000000000000', 'out-of-range'],
+      ['010101000000000000', 'out-of-range'],
+      ['070100000000000000', 'out-of-range'],
+      ['0400000000000000', 'truncated'],
       ['040000000000000002', 'canonical'],
-      ['04000000000000000100', 'behind its end'],
+      ['04000000000000000100', 'trailing bytes'],
       ['070000000000000920', 'canonical'],
       ['0800', 'canonical'],
-      ['080101', 'behind its end'],
+      ['080101', 'trailing bytes'],
       ['0902', 'canonical'],
     ];
     for (const [hex, text] of refused) {

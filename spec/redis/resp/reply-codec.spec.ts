@@ -102,6 +102,6 @@ describe('reply codec', () => {
 
   it('does not allocate memory for a declared count without data', () => {
     const announced = Buffer.of(11, 0xff, 0xff, 0xff, 0xff, 0x0f);
-    expect(() => decodeReply(announced)).to.throw(CodecError, /ends too early/);
+    expect(() => decodeReply(announced)).to.throw(CodecError, /is truncated/);
   });
 });

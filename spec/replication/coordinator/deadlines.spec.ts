@@ -13,7 +13,7 @@ describe('start deadline of a forwarded request', () => {
     await time.advance(99);
     await begin();
     await time.advance(2);
-    expect(begin).to.throw(RedisError, 'too late');
+    expect(begin).to.throw(RedisError, 'timed out before it could start');
     expect(begun).to.equal(1);
   });
 });

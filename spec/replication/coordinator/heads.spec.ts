@@ -12,7 +12,7 @@ describe('layout version in a message header', () => {
     const head = (layout: number) => ({ place, layout, flushStamp: 0 });
     expect(() => refuseStale(head(2), 3)).to.throw(
       RedisError,
-      'STALE this node goes by layout 3, the request by 2',
+      'STALE this node uses layout 3, but the request uses layout 2',
     );
     refuseStale(head(3), 3);
     refuseStale(head(4), 3);

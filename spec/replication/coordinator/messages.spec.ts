@@ -173,12 +173,12 @@ describe('peer messages', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
     const head = { place: placeOfStorageKey(storageKey), layout: 1, flushStamp: 0 };
     const body = encodeRead(head, 'record', Buffer.alloc(0));
-    expect(() => decodeRead(body)).to.throw(CodecError, 'names no slot');
+    expect(() => decodeRead(body)).to.throw(CodecError, 'invalid slot');
   });
 
   it('do not allocate memory for a flush that declares more databases than it contains', () => {
     const body = Buffer.from('00000000000001ffffffff7f', 'hex');
-    expect(() => decodeFlush(body)).to.throw(CodecError, 'too early');
+    expect(() => decodeFlush(body)).to.throw(CodecError, 'truncated');
   });
 
   it('use record digests that are equal exactly when the record states are equal', () => {

@@ -19,7 +19,7 @@ describe('PeerService', () => {
     const request = { from: idOf('b'), fromHost: 'b', body: Buffer.alloc(0), ageMs: 0 };
     for (const kind of [peerKinds.count, peerKinds.randomKey]) {
       const handler = world.node('a').handlers.get(kind);
-      expect(() => handler?.(request)).to.throw(CodecError, 'too early');
+      expect(() => handler?.(request)).to.throw(CodecError, 'truncated');
     }
     await world.end();
   });

@@ -77,7 +77,7 @@ describe('transfer messages', () => {
       { from: 0, to: slotCount + 1 },
     ]) {
       const bytes = encodeTransfer({ version: 1, slots, behind: undefined, hashes: [] });
-      expect(() => decodeTransfer(bytes)).to.throw(CodecError, 'names no slots');
+      expect(() => decodeTransfer(bytes)).to.throw(CodecError, 'invalid slot range');
     }
   });
 });
@@ -109,7 +109,9 @@ describe('TransferService', () => {
     await a.absorb(placeOf('k', 1), record ?? { vv: [], siblings: [] });
     await a.rig.run(a.rig.replica.flush([2], 77));
     await world.come('d');
-    expect(await failure(ask(world, 'a', 2))).to.equal('ERR layout 2 is not adopted here, 1 is');
+    expect(await failure(ask(world, 'a', 2))).to.equal(
+      'ERR this node has not adopted layout 2; its newest layout is 1',
+    );
     await world.adopt(world.next(join('d')), 'a');
     const page = await ask(world, 'a', 2);
     expect(page.flushStamps).to.deep.equal([0, 0, 77]);
@@ -120,10 +122,12 @@ describe('TransferService', () => {
   it('rejects non-members, and slots that it does not own in the oldest layout', async () => {
     const world = await SmallWorld.of(1, 'ab', { n: 1, w: 1 });
     await world.come('d');
-    expect(await failure(ask(world, 'a', 1))).to.equal('ERR you are no member of layout 1');
+    expect(await failure(ask(world, 'a', 1))).to.equal(
+      'ERR the requesting node is not a member of layout 1',
+    );
     await world.adopt(world.next(join('d')), 'a');
     const reason = await failure(ask(world, 'a', 2));
-    expect(reason).to.match(/^ERR partition \d+ is not owned here, in 1$/);
+    expect(reason).to.match(/^ERR this node does not own partition \d+ in layout 1$/);
     await world.end();
   });
 });

@@ -65,7 +65,7 @@ describe('a granted lease', () => {
     expect(isFree).to.equal(false);
     await time.advance(1000);
     await next;
-    expect(() => lender.renew('n2', 1)).to.throw('lent no more');
+    expect(() => lender.renew('n2', 1)).to.throw('lease has expired');
   });
 
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {

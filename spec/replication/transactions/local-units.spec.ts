@@ -140,7 +140,7 @@ describe('single-node transactions', () => {
     } catch (error) {
       text = String(error);
     }
-    expect(text).to.match(/the ring has just grown/);
+    expect(text).to.match(/a node joined the ring/);
     await bench.rig.end();
   });
 

@@ -64,7 +64,9 @@ describe('PopStore', () => {
   it('rejects a newer format version', async () => {
     await rig.run(rig.store.write([sealed(Buffer.of(2))]));
     const error = await restart().catch((thrown: unknown) => thrown);
-    expect(error).to.be.instanceOf(StoreError).with.property('detail', 'parcel format 2');
+    expect(error)
+      .to.be.instanceOf(StoreError)
+      .with.property('detail', 'unacknowledged pop format 2');
   });
 
   it('skips a corrupt row and recovers the other pops', async () => {

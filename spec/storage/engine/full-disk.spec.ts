@@ -137,10 +137,10 @@ describe('Store on a full disk', () => {
     const others = join(directory, 'others');
     await mkdir(others);
     await takeAllFiles(others);
-    const refusal = log.line(/no \w+ are possible yet/);
+    const refusal = log.line(/storage is not \w+ yet/);
     const value = 'v'.repeat(1024 * 1024);
     while (store.state !== 'fenced') await failureOf(writer.write('big', value));
-    expect(await refusal).to.include('no writes');
+    expect(await refusal).to.include('not writable');
     expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
     await rm(others, { recursive: true });
     await lifted;

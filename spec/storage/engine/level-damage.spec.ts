@@ -126,7 +126,7 @@ describe('Store with corrupt LevelDB files', () => {
     const failure = await storeIn(directory)
       .open()
       .catch((error: unknown) => error);
-    expect(String(failure)).to.match(/level\/MANIFEST-\d+ is damaged \(it is cut off\): restore/);
+    expect(String(failure)).to.match(/level\/MANIFEST-\d+ is damaged \(it is truncated\): restore/);
   });
 
   it('rejects a log that was appended to itself, and salvages it without loss', async () => {
@@ -298,7 +298,7 @@ describe('Store with corrupt LevelDB files', () => {
       const text = await refusalOf(directory);
       expect(text)
         .to.include(path)
-        .and.match(/: restore the data directory from a copy, or/);
+        .and.match(/: restore the data directory from a backup, or/);
     });
   }
 
@@ -313,15 +313,15 @@ describe('Store with corrupt LevelDB files', () => {
   });
 
   const changes: readonly (readonly [string, RegExp, (rows: Buffer) => Buffer, string])[] = [
-    ['a truncated log', /level\/\d+\.log$/, (rows) => rows.subarray(0, -1), 'it is cut off'],
+    ['a truncated log', /level\/\d+\.log$/, (rows) => rows.subarray(0, -1), 'it is truncated'],
     [
       'a log that ends in zeros',
       /level\/\d+\.log$/,
       (rows) => Buffer.concat([rows.subarray(0, -900), Buffer.alloc(900)]),
       'it has changed',
     ],
-    ['an empty marker', /clean-stop$/, () => Buffer.alloc(0), 'it is cut off'],
-    ['an empty file inventory', /clean-files$/, () => Buffer.alloc(0), 'it is not whole'],
+    ['an empty marker', /clean-stop$/, () => Buffer.alloc(0), 'it is truncated'],
+    ['an empty file inventory', /clean-files$/, () => Buffer.alloc(0), 'it fails its checksum'],
   ];
   /**
    * Copies the directory and marks it as a single-node ring, which has no replicas to recover lost

@@ -172,7 +172,7 @@ describe('startup with an oversized MANIFEST', () => {
     const opened = storage();
     expect(await opened.open()).to.deep.equal({ created: false, dropped: [] });
     expect(log.warnings).to.have.length(1);
-    expect(log.warnings[0]).to.include('the MANIFEST of the storage is large');
+    expect(log.warnings[0]).to.include('the LevelDB MANIFEST is large');
     for (const name of ['a', 'b']) {
       expect(String(await opened.get(Buffer.from(name)))).to.equal(`${name} is here`);
     }

@@ -62,7 +62,7 @@ describe('Store with disk corruption', () => {
     const refused = await cut(false);
     for (const _ of [1, 2]) {
       expect(await refused.start().then(nothing, String)).to.match(
-        /level is damaged \(it ends at batch \d+, the last stop at \d+\): restore/,
+        /level is damaged \(it ends at batch \d+, but was shut down at batch \d+\): restore/,
       );
     }
     const report = await (await cut(true)).start();

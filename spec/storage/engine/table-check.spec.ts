@@ -84,7 +84,7 @@ describe('LevelDB table validation', () => {
   it('rejects a table with a key whose type is neither value nor deletion', () => {
     // The first entry: three lengths of a byte each, then its key, which ends with a tag of 8 bytes.
     const kindAt = 3 + (file[1] as number) - 8;
-    expect(check(flipped(kindAt, 0x54))).to.throw(Damage, 'no kind');
+    expect(check(flipped(kindAt, 0x54))).to.throw(Damage, 'invalid type');
   });
 
   it('rejects a table with a flipped bit in its filter, index or magic number', () => {
