@@ -41,7 +41,7 @@ const driftMsMax = 50;
 /** Maps fragments of log messages to the coverage marks that they indicate. */
 const marks: readonly (readonly [text: string, mark: string])[] = [
   ['storage reopened', 'fence entered and left'],
-  ['the disk is still full', 'full disk noticed'],
+  ['storage is not writable yet', 'full disk noticed'],
   ['this node will be rebuilt', 'disk rollback detected'],
   ['of the batches', 'lost batch found'],
   ['the last batch is', 'torn tail found'],

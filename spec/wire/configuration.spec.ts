@@ -106,8 +106,8 @@ describe('startup', () => {
     await server.stop();
     writeFileSync(join(server.dir, 'dump.rdb'), 'REDIS0010');
     await server.restart('--cluster-enabled', 'yes');
-    await server.child.said(/"files":\["dump\.rdb"\].*data of a Redis/);
-    await server.child.said(/"keys":\{"db3":1\}.*only database 0/);
+    await server.child.said(/"files":\["dump\.rdb"\].*Redis data files/);
+    await server.child.said(/"keys":\{"db3":1\}.*outside database 0/);
     await server.remove();
   });
 });

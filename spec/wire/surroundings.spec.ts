@@ -249,7 +249,7 @@ describe('the container memory limit', () => {
     const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
     const child = spawnRedynamo(line, ['env', `NODE_OPTIONS=--import=${limit}`]);
     const [, port] = await child.said(/"port":(\d+)[^\n]*"msg":"ready to accept connections"/);
-    expect(child.stdout).to.include('cache-bytes is reduced to fit the memory');
+    expect(child.stdout).to.include('cache-bytes was reduced to fit the memory');
     const client = await RawClient.connect(Number(port));
     expect(await client.command('CONFIG', 'GET', 'cache-bytes')).to.deep.equal([
       'cache-bytes',

@@ -133,6 +133,6 @@ describe('ACL users', () => {
     const file = join(directory, 'users.acl');
     expect(await start('--aclfile', file)).to.include(`${file}:1 should start with user keyword`);
     expect(await start('--aclfile', `${file}x`)).to.include('no such file');
-    expect(await start('--aclfile', file, '--user', 'app on')).to.include('not in both');
+    expect(await start('--aclfile', file, '--user', 'app on')).to.include('cannot be combined');
   });
 });

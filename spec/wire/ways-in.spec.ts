@@ -75,7 +75,7 @@ describe('TLS and Unix socket listeners', () => {
     await before.ping();
     const half = before.config('SET', 'tls-cert-file', certificate('renewed.crt'));
     expect(await half.catch(String)).to.match(
-      /CONFIG SET failed.*not the key of the first in tls-cert-file/,
+      /CONFIG SET failed.*the key does not match the first certificate in tls-cert-file/,
     );
     await before.call('CONFIG', 'SET', ...Object.entries(renewed).flat().map(String));
     const after = client({ port, tls: { ca } });
@@ -87,7 +87,9 @@ describe('TLS and Unix socket listeners', () => {
   it('names the missing directive when the TLS configuration is incomplete', async () => {
     const failure = async (directives: Directives): Promise<string> =>
       begin({ 'tls-port': await freePorts(1), ...directives }).then(() => 'started', String);
-    expect(await failure({})).to.match(/tls-ca-cert-file or tls-ca-cert-dir, or tls-auth-clients/);
+    expect(await failure({})).to.match(
+      /tls-ca-cert-file or tls-ca-cert-dir to verify client certificates; set one of them, or set tls-auth-clients/,
+    );
     expect(await failure({ 'tls-auth-clients': 'no' })).to.match(/tls-port needs tls-cert-file/);
     expect(
       await failure({ ...server, 'tls-auth-clients': 'no', 'tls-key-file': '/nowhere' }),
@@ -114,12 +116,14 @@ describe('TLS and Unix socket listeners', () => {
       return begin({ ...all, ...directives }).then(() => 'started', String);
     };
     const key = certificate('server.key');
-    expect(await failure({ 'tls-cert-file': key })).to.match(/tls-cert-file: no certificate/);
+    expect(await failure({ 'tls-cert-file': key })).to.match(/tls-cert-file: no PEM certificate/);
     expect(await failure({ 'tls-ca-cert-file': key })).to.match(/tls-ca-cert-file.*: no certif/);
     const swapped = await failure({ 'tls-key-file': certificate('server.crt') });
-    expect(swapped).to.match(/tls-key-file: no private key/);
+    expect(swapped).to.match(/tls-key-file: no PEM private key/);
     const other = await failure({ 'tls-key-file': otherKind });
-    expect(other).to.match(/tls-key-file: not the key of the first in tls-cert-file/);
+    expect(other).to.match(
+      /tls-key-file: the key does not match the first certificate in tls-cert-file/,
+    );
     const shut = await failure({ 'tls-key-file': lockedKey });
     expect(shut).to.match(/tls-key-file: tls-key-file-pass is needed/);
     const wrong = await failure({ 'tls-key-file': lockedKey, 'tls-key-file-pass': 'shut' });

@@ -59,7 +59,7 @@ export const usage = `
 Usage: npm run cluster -- NODES [--port 7001] [--dir ./data] [--directive value ...]
 
 A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001.., data in
-./data/n1.. Any other directive of redynamo goes to every node. Ctrl-C stops all.
+./data/n1.. Other directives are passed to every node. Ctrl-C stops the ring.
 `;
 
 /** Returns undefined if `--help` was passed. Throws a `ConfigError` for invalid arguments. */

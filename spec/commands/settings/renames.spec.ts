@@ -99,6 +99,6 @@ describe('rename-command', () => {
 
   it('rejects a new name that another command already has', () => {
     const taken = () => new Frame({ directives: [['rename-command', 'get', 'SET']] });
-    expect(taken).to.throw(ConfigError, /another command is called SET/);
+    expect(taken).to.throw(ConfigError, /a command named SET already exists/);
   });
 });

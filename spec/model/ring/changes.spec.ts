@@ -352,18 +352,22 @@ describe('layout changes', () => {
       [two, [{ kind: 'leave', id: c }], `${c} is not a member`],
       [two, [{ kind: 'weight', id: c, weight: 2 }], `${c} is not a member`],
       [two, [{ kind: 'replace', id: c, candidate: fresh }], `${c} is not a member`],
-      [two, [{ kind: 'join', candidate: { ...fresh, id: a } }], `${a} is a member already`],
+      [two, [{ kind: 'join', candidate: { ...fresh, id: a } }], `${a} is already a member`],
       [
         two,
         [{ kind: 'replace', id: a, candidate: { ...fresh, id: b } }],
-        `${b} is a member already`,
+        `${b} is already a member`,
       ],
       [without, [{ kind: 'join', candidate: { ...fresh, id: b } }], `${b} was removed`],
       [two, [{ kind: 'replace', id: b, candidate: { ...fresh, id: b } }], `${b} was removed`],
-      [without, [{ kind: 'leave', id: a }], 'the last member cannot go'],
-      [without, [{ kind: 'remove', id: a }], 'the last member cannot go'],
+      [without, [{ kind: 'leave', id: a }], 'the last member cannot leave or be removed'],
+      [without, [{ kind: 'remove', id: a }], 'the last member cannot leave or be removed'],
       [two, [{ kind: 'weight', id: a, weight: 0 }], 'a member of weight 0'],
-      [two, [{ kind: 'join', candidate: { ...fresh, id: 'x' } }], 'a member without a node id'],
+      [
+        two,
+        [{ kind: 'join', candidate: { ...fresh, id: 'x' } }],
+        'a member has an invalid node ID',
+      ],
       [two, [{ kind: 'join', candidate: { ...fresh, zone: 'x'.repeat(256) } }], 'longer than 255'],
     ];
     for (const [layout, changes, text] of refused) {

@@ -40,11 +40,11 @@ describe('ConfReader', () => {
       .to.throw(ConfigError)
       .with.property('message')
       .that.matches(/^the configuration has 5 faults\n/)
-      .and.matches(/x\.conf:1: 'maxmemory 2gb' is not kept here: .*cache-bytes/)
+      .and.matches(/x\.conf:1: 'maxmemory 2gb' is not supported: .*cache-bytes/)
       .and.matches(/x\.conf:2: bad value for 'port'/)
       .and.matches(/x\.conf:4: 'loadmodule a\.so'/)
       .and.matches(/x\.conf:5: 'loadmodule b\.so'/)
-      .and.matches(/x\.conf:6: 'replicaof h' is not kept here: .*seeds/);
+      .and.matches(/x\.conf:6: 'replicaof h' is not supported: .*seeds/);
   });
 
   it('accepts a maxmemory-clients of zero in any unit', () => {
@@ -72,7 +72,7 @@ describe('ConfReader', () => {
     const wrong: readonly (readonly [string, RegExp])[] = [
       ['user app >secret +nothing', /'\+nothing' of user app is wrong: Unknown command/],
       ['user app >secret secret', /a rule of user app is wrong: Syntax error/],
-      ['user app >secret (+get', /a parenthesis of user app is not closed/],
+      ['user app >secret (+get', /unmatched parenthesis in the rules of user app/],
       ['user "a b" >secret', /a name without spaces/],
     ];
     for (const [line, message] of wrong) {

@@ -67,7 +67,7 @@ describe('Config', () => {
     ];
     expect(() => configured(newer.join('\n'))).to.not.throw();
     expect(() => configured('cluster-databases 16')).to.throw(/only database 0/);
-    expect(() => configured('active-replica yes')).to.throw(/every node of a ring takes writes/);
+    expect(() => configured('active-replica yes')).to.throw(/every node of a ring accepts writes/);
   });
 
   it('rejects non-default values of unsupported directives', () => {

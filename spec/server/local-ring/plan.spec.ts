@@ -77,7 +77,7 @@ describe('local ring planning', () => {
 
   it('rejects invalid arguments with a one-line error', () => {
     const refused: readonly (readonly [readonly string[], string])[] = [
-      [[], 'how many nodes?'],
+      [[], 'missing number of nodes'],
       [['0'], 'between 1 and 50'],
       [['51'], 'between 1 and 50'],
       [['three'], "got 'three'"],

@@ -36,7 +36,7 @@ async function spawn(
     [
       'env',
       `REDYNAMO_HEALTH_SOCKET=${socket}`,
-      `NODE_OPTIONS=--require "${join(root, 'spec/monitoring/remote-address.cjs')}"`,
+      `NODE_OPTIONS=--require "${join(root, 'spec/server/monitoring/remote-address.cjs')}"`,
     ],
   );
   children.push(child);

@@ -5,7 +5,7 @@ describe('ring size warnings', () => {
   it('warns when one failure would break the quorum or multi-key operations need hash tags', () => {
     const copies = { n: 3, r: 2, w: 2 };
     expect(adviceOnSize(1, { n: 1, r: 1, w: 1 })).to.equal(undefined);
-    expect(adviceOnSize(2, { n: 2, r: 2, w: 2 })).to.match(/one death stops/);
+    expect(adviceOnSize(2, { n: 2, r: 2, w: 2 })).to.match(/fail if either member is down/);
     expect(adviceOnSize(2, { n: 2, r: 1, w: 1 })).to.equal(undefined);
     expect(adviceOnSize(3, copies)).to.equal(undefined);
     expect(adviceOnSize(4, copies)).to.match(/{hash tag}/);
