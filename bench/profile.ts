@@ -55,19 +55,20 @@ const parts = {
 type Part = keyof typeof parts;
 
 const partOfFolder: Readonly<Record<string, Part>> = {
-  server: 'server',
-  protocol: 'server',
+  clients: 'server',
+  resp: 'server',
   runtime: 'server',
   commands: 'commands',
   coordinator: 'coordinator',
+  leadership: 'coordinator',
   ring: 'coordinator',
   membership: 'coordinator',
   transport: 'transport',
   replica: 'replica',
   causal: 'replica',
-  updates: 'replica',
+  strings: 'replica',
   antientropy: 'antientropy',
-  storage: 'storage',
+  engine: 'storage',
   'abstract-level': 'storage',
   'classic-level': 'storage',
 };
@@ -162,8 +163,9 @@ function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
   if (functionName === '(garbage collector)') return 'collector';
   if (url.startsWith('node:')) return 'node';
   if (url === '') return 'native';
-  const folder = /\/(?:lib|node_modules)\/([^/]+)\//.exec(sourceOf(frame))?.[1] ?? '';
-  return partOfFolder[folder] ?? caller;
+  const [, area = '', folder = ''] =
+    /\/(?:lib|node_modules)\/([^/]+)\/([^/]+)/.exec(sourceOf(frame)) ?? [];
+  return partOfFolder[area] ?? partOfFolder[folder] ?? caller;
 }
 
 /**

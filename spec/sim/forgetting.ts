@@ -1,5 +1,5 @@
 /**
- * Checks tombstone purging and version vector pruning (rule: forgetting by agreement). A write may
+ * Checks tombstone purging and version vector pruning (rule: tombstone reaping). A write may
  * be purged only if it is superseded on every disk, including in hints, and it must stay
  * superseded.
  *

@@ -1,6 +1,6 @@
 /**
  * Checks hinted handoff. A node may delete a hint only after its recipients have synced the data to
- * disk, so that it survives a power failure (rule: synced before deleted).
+ * disk, so that it survives a power failure (rule: sync before delete).
  *
  *   I1   a hint is deleted only once its target has the data, or all owners of the key in one of
  *        the holder's layouts do

@@ -184,17 +184,17 @@ describe('ring changes', () => {
     ring.leave(0);
     void ring.join(3, [1], 'n1');
     await settled(ring, 2);
-    expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
+    expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
   });
 
   it('warns about hash tags only once the ring has more than N members', async () => {
     const ring = await new SimRing(33, { nodes: 1, machines: 4 }).found();
     for (const node of [1, 2, 3]) {
-      expect(ring.trace.lines.join('\n')).to.not.match(/more members than copies/);
+      expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
       void ring.join(node, [0]);
       await settled(ring, node + 1);
     }
-    expect(ring.trace.lines.join('\n')).to.match(/more members than copies/);
+    expect(ring.trace.lines.join('\n')).to.match(/more members than replicas/);
   });
 
   it('adopts a layout even if the first attempt to store it fails', async () => {

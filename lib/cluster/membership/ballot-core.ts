@@ -1,7 +1,7 @@
 /**
  * Single-decree Paxos (Lamport, "Paxos Made Simple"), which agrees on one value despite lost
  * messages and crashes. The value is the next ring layout, with one instance per layout version
- * (rule: layout agreement).
+ * (rule: layout consensus).
  *
  *   prepare b    the acceptor promises to ignore ballots below b and returns its last vote
  *   accept b, v  the acceptor votes for v unless it has promised a higher ballot

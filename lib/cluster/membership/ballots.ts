@@ -1,6 +1,6 @@
 /**
  * Agrees on the next ring layout with Paxos, so that operators on two sides of a network partition
- * cannot create conflicting layouts (rule: layout agreement). A majority of the members of version
+ * cannot create conflicting layouts (rule: layout consensus). A majority of the members of version
  * v chooses version v+1. Client requests never wait for this.
  *
  * Promises and votes are persisted before the reply and kept after the decision, so a member that

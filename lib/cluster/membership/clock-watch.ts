@@ -1,7 +1,7 @@
 /**
  * Detects clock skew between this node and its peers. A write timestamped by a clock that is far
  * ahead would win over later writes and survive a FLUSHALL long after the clock was corrected
- * (rule: bounded clocks). A node whose clock is more than a second from the median therefore
+ * (rule: bounded clock skew). A node whose clock is more than a second from the median therefore
  * rejects writes. With only two nodes there is no majority, so both log a warning and continue.
  */
 import type { Log } from '../../base/runtime/ports.ts';

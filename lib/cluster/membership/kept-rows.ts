@@ -1,7 +1,7 @@
 /**
  * Critical node metadata, stored in two rows that are written in one batch so that either copy can
  * be lost. If both are corrupt, the operator must intervene: a node never guesses its identity or
- * its Paxos promises (rule: no guessing).
+ * its Paxos promises (rule: corruption is not absence).
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';

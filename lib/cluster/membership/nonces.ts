@@ -1,8 +1,8 @@
 /**
  * Tracks the current and previous boot nonce of each peer. Every process picks a random nonce and
  * sends it in its pings. After a clean shutdown, a node may reuse its epoch only if a peer confirms
- * that the process that wrote the shutdown marker was its immediate predecessor (rule: actor
- * lifetime). Otherwise the data directory might be an old copy.
+ * that the process that wrote the shutdown marker was its immediate predecessor
+ * (rule: actor lifetime). Otherwise the data directory might be an old copy.
  *
  *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */

@@ -1,6 +1,6 @@
 /**
  * The failure detector's state machine for one peer, driven by the traffic received while a ping is
- * outstanding (rule: liveness is advice). Silence is counted in timer ticks rather than elapsed
+ * outstanding (rule: ownership ignores liveness). Silence is counted in timer ticks rather than elapsed
  * time, so a local process pause does not count against the peer.
  *
  *   up       silent for a quarter of `silenceMs`, or link lost  -> suspect

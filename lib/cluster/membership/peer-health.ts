@@ -2,7 +2,7 @@
  * The local failure detector, which tracks peer liveness and latency for routing. Every peer is
  * pinged continuously. Pings and replies have the same payload, so both sides learn the same
  * information. Each node judges independently, and the result affects only routing, never ownership
- * (rule: liveness is advice).
+ * (rule: ownership ignores liveness).
  */
 
 import { wireText } from '../../base/error-codes.ts';

@@ -8,8 +8,8 @@
  *   a change is in progress     fail immediately
  *
  * An ordinary error guarantees that the change did not happen. Once any member may have accepted
- * the proposal, another member can complete it, so failures are reported as UNCERTAIN (rule: honest
- * answers).
+ * the proposal, another member can complete it, so failures are reported as UNCERTAIN
+ * (rule: write outcomes).
  *
  * Invariant: this node persists its own promise before sending a ballot, so a ballot is never
  * reused after a crash.

@@ -1,7 +1,7 @@
 /**
  * Tracks conditions that stop this node from serving clients until an operator intervenes. In these
  * states the node logs the reason and returns a clear error instead of a reply that may be wrong
- * (rule: no guessing).
+ * (rule: corruption is not absence).
  */
 import type { Log } from '../../base/runtime/ports.ts';
 

@@ -27,7 +27,7 @@ export const pingAfterMs = 2000;
  */
 export const silenceMsLeast = 5000;
 
-/** Requests that were sent longer ago than this are rejected (rule: message age). */
+/** Requests that were sent longer ago than this are rejected (rule: maximum message age). */
 export const requestAgeMsMax = 60_000;
 /**
  * Upper bound on how long a message can have effects after it was sent. A node that accepts it at

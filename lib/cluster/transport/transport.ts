@@ -103,7 +103,7 @@ export interface Request {
   /**
    * An upper bound on the request's age, measured on this node's monotonic clock: every reply gives
    * the peer a reading of that clock, and every request echoes the latest one. Requests older than
-   * 60 s are rejected before they reach a handler (rule: message age).
+   * 60 s are rejected before they reach a handler (rule: maximum message age).
    */
   readonly ageMs: number;
   /**

@@ -7,7 +7,7 @@
  * use and keeps other writes from queueing behind a million keys.
  *
  * If a write is rejected for some keys but not for others, the command cannot claim that nothing
- * was written (rule: honest answers), so it fails with UNCERTAIN.
+ * was written (rule: write outcomes), so it fails with UNCERTAIN.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isLater, type Later } from '../../base/later.ts';

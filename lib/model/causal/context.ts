@@ -6,7 +6,7 @@
  *
  * The ring id is a hash of the ring key, the key hash is a keyed hash of (db, key), and the MAC
  * covers all preceding bytes. A context determines which values a write supersedes, so a context
- * that is corrupt or belongs to another ring or key is rejected (rule: no guessing). The empty
+ * that is corrupt or belongs to another ring or key is rejected (rule: corruption is not absence). The empty
  * string encodes the empty vector and is valid for every key.
  */
 import { RedisError } from '../../base/errors.ts';

@@ -9,8 +9,8 @@
  * upper bound that was synced to disk in advance.
  *
  * Timestamps from other nodes advance the clock so that the next write sorts after everything this
- * node has seen, but never to more than one second ahead of the local wall clock (rule: bounded
- * clocks). Source: Kulkarni et al. 2014, "Logical Physical Clocks".
+ * node has seen, but never to more than one second ahead of the local wall clock
+ * (rule: bounded clock skew). Source: Kulkarni et al. 2014, "Logical Physical Clocks".
  */
 import { assert } from '../../base/assert.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Purges tombstones and expired records across the ring (rule: forgetting by agreement). A
+ * Purges tombstones and expired records across the ring (rule: tombstone reaping). A
  * tombstone prevents older copies of a value from being resurrected, so it can be purged only when
  * no such copy exists anywhere. There are three steps:
  *

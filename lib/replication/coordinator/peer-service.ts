@@ -1,7 +1,7 @@
 /**
  * Handles requests from peers: stores replicated records, serves reads and coordinates forwarded
- * writes. If a message carries a newer flush timestamp, the handler applies that flush first (rule:
- * flush by stamp).
+ * writes. If a message carries a newer flush timestamp, the handler applies that flush first
+ * (rule: flush by timestamp).
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { after } from '../../base/later.ts';

@@ -1,5 +1,5 @@
 /**
- * Implements FLUSHDB and FLUSHALL across the ring (rule: flush by stamp). A flush is a timestamp
+ * Implements FLUSHDB and FLUSHALL across the ring (rule: flush by timestamp). A flush is a timestamp
  * higher than any that a reachable member has issued, and it empties the databases on every node
  * that learns of it. Like any write, it requires W members. Members that are down learn of it from
  * their next ping or message. If a contacted member does not acknowledge, the outcome is uncertain.

@@ -1,6 +1,6 @@
 /**
  * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
- * sender delete its copy (rule: synced before deleted).
+ * sender delete its copy (rule: sync before delete).
  */
 import { after, Deferred } from '../../base/later.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';

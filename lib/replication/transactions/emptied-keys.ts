@@ -1,6 +1,6 @@
 /**
  * Determines what the tombstone may supersede when a command removes the last locally known
- * elements of a collection (rule: collections). A version vector covers all earlier writes of an
+ * elements of a collection (rule: collection merge). A version vector covers all earlier writes of an
  * actor, including any that have not arrived here. This node has all its own writes, but it may be
  * missing elements written by other nodes, which the client did not ask to remove.
  */

@@ -1,6 +1,6 @@
 /**
  * Reconciles a key's metadata record with its elements after both sides of a network partition have
- * changed them (rule: collections).
+ * changed them (rule: collection merge).
  *
  *   key holds          elements            result
  *   a collection       none left           the concurrent string if any, otherwise deleted

@@ -1,5 +1,5 @@
 /**
- * Reads rows from storage and verifies their checksums (rule: storage is not trusted). While
+ * Reads rows from storage and verifies their checksums (rule: storage verification). While
  * storage is being reopened, reads wait with a timeout.
  */
 import { emptyBytes } from '../../base/bytes.ts';

@@ -1,6 +1,6 @@
 /**
  * Adds integrity checks to storage, because LevelDB may silently lose, revert or corrupt data
- * (rule: storage is not trusted). Every row is verified on read, and every batch records the
+ * (rule: storage verification). Every row is verified on read, and every batch records the
  * expected totals of the store. After a failed batch, no write is acknowledged until storage has
  * been reopened and checked.
  *

@@ -2,7 +2,7 @@
  * Feeds the timestamps of remote records into the local hybrid clock, so that later writes sort
  * after everything this node has seen. A skewed timestamp, more than a second ahead, does not
  * advance the clock. Its record is still stored unchanged, and a warning is logged unless a restart
- * could explain the skew (rule: bounded clocks).
+ * could explain the skew (rule: bounded clock skew).
  */
 
 import type { System } from '../../base/runtime/ports.ts';

@@ -66,7 +66,7 @@ describe('RDB file', () => {
       expect(beginning(head)(), head).to.deep.equal([{ library }]);
     }
     for (const head of ['REDIS0079', 'VALKEY999']) {
-      expect(beginning(head), head).to.throw(CodecError, 'which is not known here');
+      expect(beginning(head), head).to.throw(CodecError, 'unsupported RDB version');
     }
     expect(beginning('VALKYRIES')).to.throw(CodecError, 'no dump');
   });

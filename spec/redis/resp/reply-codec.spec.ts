@@ -94,7 +94,7 @@ describe('reply codec', () => {
     const deepest = nested(replyDepthMax);
     expect(decodeReply(encodeReply(deepest))).to.deep.equal(deepest);
     expect(() => encodeReply(nested(replyDepthMax + 1))).to.throw(
-      /ERR a reply between nodes has 128 levels/,
+      /ERR a forwarded reply cannot be nested more than 128 levels/,
     );
     const arrays = Buffer.alloc(20_000, Buffer.of(11, 1));
     expect(() => decodeReply(arrays)).to.throw(CodecError, /too deep/);

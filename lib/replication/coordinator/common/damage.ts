@@ -1,5 +1,5 @@
 /**
- * Tracks whether this node or a peer may have lost records (rule: no guessing). Until they are
+ * Tracks whether this node or a peer may have lost records (rule: corruption is not absence). Until they are
  * restored from the other owners, such a node must not execute writes against its local replica
  * alone: if it saw no items in a list, it would delete the list and its items on every owner.
  * Members report this state in their pings, so that an owner that missed a write does not rely on a

@@ -2,7 +2,7 @@
  * Collects the responses to a quorum read (Dynamo 4.5, 5.2). A response contains a record or only
  * its version; records whose versions differ are fetched before the read completes. The records are
  * merged, and a member whose version differs from the result is stale. Only distinct nodes count
- * toward R, and a non-owner without a hint does not count (rule: no guessing).
+ * toward R, and a non-owner without a hint does not count (rule: corruption is not absence).
  */
 import { sameBytes } from '../../../base/bytes.ts';
 import { merge, type Record } from '../../../model/causal/record.ts';

@@ -1,10 +1,10 @@
 /**
  * The header of peer messages about a key. It contains:
  *
- * - the sender's layout version, so that no message is handled under a retired layout (rule: layout
- *   change)
+ * - the sender's layout version, so that no message is handled under a retired layout
+ *   (rule: layout change)
  * - the sender's flush timestamp for the database, so that a receiver that missed a flush applies
- *   it first (rule: flush by stamp)
+ *   it first (rule: flush by timestamp)
  * - the storage key, so that the receiver need not hash the key again
  *
  *   header = varint layout | flush timestamp (7) | varint length | storage key

@@ -1,7 +1,7 @@
 /**
  * Tracks whether a write has reached its quorum: W distinct nodes hold it durably, each on behalf
- * of a different owner. During a layout change this must be true of both owner sets (rule: layout
- * change).
+ * of a different owner. During a layout change this must be true of both owner sets
+ * (rule: layout change).
  *
  * Each request to an owner or a fallback is one attempt. Two acknowledgements from one node count
  * as one copy. So do an owner's acknowledgement and a hint for that owner, because the hint is

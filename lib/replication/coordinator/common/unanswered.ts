@@ -1,4 +1,4 @@
-/** The errors returned to clients when a quorum is not reached (rule: honest answers). */
+/** The errors returned to clients when a quorum is not reached (rule: write outcomes). */
 import { RedisError } from '../../../base/errors.ts';
 import type { PeerError } from '../../../cluster/transport/transport.ts';
 

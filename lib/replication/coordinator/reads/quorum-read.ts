@@ -2,7 +2,7 @@
  * Reads a record from R nodes (Dynamo 4.5). The full record comes from this node if it is an owner,
  * and otherwise from the nearest owner; the rest only compare versions. Another member is queried
  * after a short delay if one is slow, and immediately if one fails. Too few responses result in
- * `-CLUSTERDOWN`, never in "not found" (rule: no guessing).
+ * `-CLUSTERDOWN`, never in "not found" (rule: corruption is not absence).
  *
  * A read that fails while the read layout changes is retried with the new layout.
  *

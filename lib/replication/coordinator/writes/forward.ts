@@ -1,5 +1,5 @@
 /**
- * Forwards a write to its coordinator (rule: honest answers). If the write is rejected or could not
+ * Forwards a write to its coordinator (rule: write outcomes). If the write is rejected or could not
  * be sent, the next candidate is tried. If it was sent but there is no response, its outcome is
  * unknown. Once the coordinator is marked down, a plain SET is retried and any other write fails
  * with `-UNCERTAIN`. Until then the sender waits, to avoid two concurrent coordinators.

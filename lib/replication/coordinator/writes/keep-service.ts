@@ -4,7 +4,7 @@
  *
  * A write is acknowledged once it is committed, with the durability that `appendfsync` provides.
  * With the `synced` flag it is acknowledged only after an fsync, because the sender will then
- * delete its copy (rule: synced before deleted).
+ * delete its copy (rule: sync before delete).
  */
 import { emptyBytes, own } from '../../../base/bytes.ts';
 import { RedisError } from '../../../base/errors.ts';
@@ -164,7 +164,7 @@ export class KeepService {
 
 /**
  * Returns the merged record if `write` has not seen its winning sibling. Returns undefined if
- * `write` has itself been superseded (rule: the later SET wins).
+ * `write` has itself been superseded (rule: sequential write order).
  */
 function unseenBy(write: Record, merged: Record): Record | undefined {
   const best = winner(merged.siblings);

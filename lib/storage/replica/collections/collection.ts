@@ -3,7 +3,7 @@
  * element is a separate record, so the cost of a write does not depend on the collection's size.
  *
  * An element is dead once the key's version vector covers it. Deleting a collection of any size is
- * therefore one write, and elements added concurrently survive the delete (rule: collections).
+ * therefore one write, and elements added concurrently survive the delete (rule: collection merge).
  */
 import { assert } from '../../../base/assert.ts';
 import { textIn } from '../../../base/bytes.ts';

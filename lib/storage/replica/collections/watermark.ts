@@ -8,8 +8,8 @@
  * have been removed or overwritten, nothing older than the mark is live, and a new mark is set.
  * This takes constant time and memory.
  *
- * It applies only to the local node's timestamps, because a node knows all of its own writes (rule:
- * actor lifetime). It is reset when a remote write arrives.
+ * It applies only to the local node's timestamps, because a node knows all of its own writes
+ * (rule: actor lifetime). It is reset when a remote write arrives.
  */
 
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
